@@ -88,7 +88,7 @@ final class ClusterNetwork: Sendable {
             return eventLoop.makeFailedFuture(Disconnected())
         }
         return ClientBootstrap(group: eventLoop)
-            .channelOption(.socketOption(.tcp_nodelay), value: 1)
+            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .connect(host: host, port: port)
             .flatMapThrowing { channel in
                 let target = self.state.withLock { state in state.addresses.first { $0.value == address }?.key ?? 0 }

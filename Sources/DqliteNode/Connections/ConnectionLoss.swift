@@ -12,7 +12,7 @@ import NIOCore
 /// connections, and it retransmits data for about 15 minutes.
 enum ConnectionLoss {
     /// For connections that may be idle. They end after 30 seconds of silence: 15 seconds without traffic and 3 probes.
-    static let keepAlive: [(ChannelOptions.Types.SocketOption, Int)] = [
+    static let keepAlive: [(ChannelOptions.Types.SocketOption, SocketOptionValue)] = [
         (.init(level: .socket, name: .so_keepalive), 1),
         (.init(level: .tcp, name: .init(rawValue: TCP_KEEPINTVL)), 5),
         (.init(level: .tcp, name: .init(rawValue: TCP_KEEPCNT)), 3),
@@ -28,7 +28,7 @@ enum ConnectionLoss {
     /// For streams to other nodes. A connection ends if sent data is not acknowledged within 3 seconds, and the node
     /// connects again. After a network failure, this is faster than keeping the old connection, because TCP waits
     /// longer and longer between retransmissions.
-    static let unacknowledged: [(ChannelOptions.Types.SocketOption, Int)] = {
+    static let unacknowledged: [(ChannelOptions.Types.SocketOption, SocketOptionValue)] = {
         #if os(Linux)
             [(.init(level: .tcp, name: .init(rawValue: TCP_USER_TIMEOUT)), 3000)]
         #else

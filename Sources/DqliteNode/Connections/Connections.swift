@@ -1,3 +1,4 @@
+import Logging
 import Metrics
 import NIOCore
 import Synchronization
@@ -48,15 +49,34 @@ package final class Connections: Sendable {
 
     private let limits: DqliteNodeConfiguration.Limits
     private let metrics: NodeMetrics
+    private let rejections: RejectionLog
     private let state = Mutex(State())
 
-    init(limits: DqliteNodeConfiguration.Limits, metrics: NodeMetrics) {
+    init(limits: DqliteNodeConfiguration.Limits, metrics: NodeMetrics, logger: Logger = Connections.noLogger) {
         self.limits = limits
         self.metrics = metrics
+        self.rejections = RejectionLog(logger: logger)
     }
 
     package convenience init(limits: DqliteNodeConfiguration.Limits) {
         self.init(limits: limits, metrics: NodeMetrics())
+    }
+
+    private static let noLogger = Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() }
+
+    /// Reports a connection that could not be accepted or set up.
+    func setupFailed(_ error: any Error, on eventLoop: any EventLoop) {
+        // The client has closed the connection in the meantime.
+        if error as? ChannelError == .ioOnClosedChannel { return }
+        self.metrics.rejected.increment()
+        self.rejections.log(.setup, now: eventLoop.now, metadata: ["error": "\(error)"])
+    }
+
+    private func reject(_ channel: any Channel, _ reason: RejectionLog.Reason, limit: Int) {
+        self.metrics.rejected.increment()
+        self.rejections.log(
+            reason, now: channel.eventLoop.now,
+            metadata: ["client.address": "\(channel.remoteAddress?.description ?? "")", "dqlite.limit": "\(limit)"])
     }
 
     /// Adds a connection, and removes it when it closes.
@@ -80,7 +100,7 @@ package final class Connections: Sendable {
         self.metrics.connectionsChanged(count: count)
         channel.closeFuture.whenComplete { _ in self.remove(channel) }
         if let displaced {
-            self.metrics.rejected.increment()
+            self.reject(displaced, .tooManySilent, limit: self.limits.connections)
             displaced.close(promise: nil)
         }
         return true
@@ -90,19 +110,17 @@ package final class Connections: Sendable {
     ///
     /// - Returns: `false` if there are too many connections of this kind.
     func identify(_ channel: any Channel, as purpose: Purpose) -> Bool {
+        let limit = purpose == .client ? self.limits.connections : self.limits.peerConnections
         let isAdmitted = self.state.withLock { state in
-            let isFull =
-                switch purpose {
-                case .client: state.clients >= self.limits.connections
-                case .peer: state.peers >= self.limits.peerConnections
-                }
-            guard !isFull, let connection = state.connections[ObjectIdentifier(channel)] else { return false }
+            guard (purpose == .client ? state.clients : state.peers) < limit,
+                let connection = state.connections[ObjectIdentifier(channel)]
+            else { return false }
             state.count(connection.purpose, -1)
             state.count(purpose, 1)
             state.connections[ObjectIdentifier(channel)]?.purpose = purpose
             return true
         }
-        if !isAdmitted { self.metrics.rejected.increment() }
+        if !isAdmitted { self.reject(channel, purpose == .client ? .tooManyClients : .tooManyPeers, limit: limit) }
         return isAdmitted
     }
 

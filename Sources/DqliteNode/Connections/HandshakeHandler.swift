@@ -79,7 +79,6 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.timeout = nil
         if word == Preface.raft, let peers = self.movedPeers, self.movePeer(context, to: peers) { return }
         guard self.connections.identify(context.channel, as: word == Preface.raft ? .peer : .client) else {
-            self.logger.debug("Connection closed: too many connections")
             return context.close(promise: nil)
         }
         guard let handler = self.makeHandler(word) else {
@@ -106,7 +105,6 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     guard connections.add(channel), connections.identify(channel, as: .peer) else {
-                        logger.debug("Connection closed: too many connections")
                         throw ChannelError.ioOnClosedChannel
                     }
                     try channel.pipeline.syncOperations.addHandler(
@@ -114,10 +112,14 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
                 }
             }
             .withConnectedSocket(duplicate)
-            .whenSuccess { channel in
-                // Nothing was read on the new channel yet, so these bytes are the first.
-                if received.readableBytes > 0 { channel.pipeline.fireChannelRead(received) }
-                channel.setOption(.autoRead, value: true).whenSuccess { channel.read() }
+            .whenComplete { result in
+                switch result {
+                case .success(let channel):
+                    // Nothing was read on the new channel yet, so these bytes are the first.
+                    if received.readableBytes > 0 { channel.pipeline.fireChannelRead(received) }
+                    channel.setOption(.autoRead, value: true).whenSuccess { channel.read() }
+                case .failure(let error): connections.setupFailed(error, on: PeerEventLoop.group.next())
+                }
             }
         // The connection stays open, because the new channel has its own descriptor. This channel reads nothing more.
         context.close(promise: nil)

@@ -35,7 +35,7 @@ final class Listener: Sendable {
                 .serverChannelOption(.backlog, value: 128)
                 .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
                 .serverChannelOption(.autoRead, value: false)
-                .childChannelOption(.socketOption(.tcp_nodelay), value: 1)
+                .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
                 .childChannelOption(.writeBufferWaterMark, value: .init(low: limit, high: 4 * limit))
                 .childChannelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture { try self.initialize(channel) }
@@ -43,6 +43,11 @@ final class Listener: Sendable {
             // Detect unreachable clients early, because they may hold a write lock.
             return try await ConnectionLoss.keepAlive.reduce(bootstrap) { $0.childChannelOption($1.0, value: $1.1) }
                 .bind(to: address)
+                .flatMapThrowing { [connections] channel in
+                    // Only handlers behind NIO's own handler receive its errors.
+                    try channel.pipeline.syncOperations.addHandler(AcceptErrorHandler(connections: connections))
+                    return channel
+                }
                 .get()
         } catch {
             throw DqliteNodeError(.address, "cannot listen on \(self.configuration.address): \(Self.reason(error))")

@@ -97,7 +97,7 @@ public final class DqliteNode: Service {
         try await Self.blocking { try directory.check(belongsTo: id) }
         let failure = Failure()
         let metrics = NodeMetrics()
-        let connections = Connections(limits: self.configuration.limits, metrics: metrics)
+        let connections = Connections(limits: self.configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: self.configuration, logger: self.logger, connections: connections)
         // Bind first, because other nodes need an address with the actual port. Connections are accepted later.
         let channel = try await listener.bind(to: socketAddress)
