@@ -106,7 +106,7 @@ int rp_copy_read(const rp_copy *copy, uint32_t first, uint32_t count, void *byte
         // A backfill writes only pages that the snapshot has in memory, so this page does not change.
         int64_t offset = (int64_t)(pgno - 1) * RP_PAGE_SIZE;
         int rc = rp_file_read(&copy->database->file, to, RP_PAGE_SIZE, offset, true);
-        if (rc != SQLITE_OK && rc != SQLITE_IOERR_SHORT_READ) return rc;
+        if (rc != SQLITE_OK) return rc;
     }
     return SQLITE_OK;
 }

@@ -11,6 +11,10 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#ifdef __linux__
+#include <sys/vfs.h>
+#endif
+
 #include "internal.h"
 
 #ifdef F_OFD_SETLK
@@ -127,6 +131,7 @@ static int open_file(rp_file *file, int flags) {
 
 int rp_file_open(rp_file *file, const char *path, const rp_file_calls *calls) {
     atomic_init(&file->fd, -1);
+    atomic_init(&file->prompt_reads, RP_PROMPT_READS_WITH_FLAG);
     const rp_file_calls system = {NULL, system_pwrite, system_ftruncate, system_fdatasync, system_fsync};
     file->calls = calls != NULL ? *calls : system;
     file->is_directory_synced = false;
@@ -157,19 +162,43 @@ int rp_file_create(rp_file *file) {
     return rc;
 }
 
-static ssize_t read_some(int fd, void *bytes, size_t count, off_t offset, bool may_block) {
-#ifdef RWF_NOWAIT
-    if (!may_block) {
-        struct iovec vector = {.iov_base = bytes, .iov_len = count};
-        ssize_t got = preadv2(fd, &vector, 1, offset, RWF_NOWAIT);
-        if (got >= 0 || errno != EOPNOTSUPP) return got; // some file systems do not support RWF_NOWAIT
-    }
+// Returns `true` if the file system keeps its files in memory, so that reads do not wait for a disk.
+static bool is_in_memory(int fd) {
+#ifdef __linux__
+    const long tmpfs = 0x01021994;
+    struct statfs system;
+    return fstatfs(fd, &system) == 0 && (long)system.f_type == tmpfs;
 #else
-    (void)may_block;
+    (void)fd;
+    return false;
 #endif
-    return pread(fd, bytes, count, offset);
 }
 
+// Like pread, but fails with EAGAIN instead of waiting for the disk.
+static ssize_t read_without_waiting(rp_file *file, int fd, void *bytes, size_t count, off_t offset) {
+    int method = atomic_load_explicit(&file->prompt_reads, memory_order_relaxed);
+#ifdef RWF_NOWAIT
+    if (method == RP_PROMPT_READS_WITH_FLAG) {
+        struct iovec vector = {.iov_base = bytes, .iov_len = count};
+        ssize_t got = preadv2(fd, &vector, 1, offset, RWF_NOWAIT);
+        // Linux 5.9 and 5.10 can return 0 in the middle of a file (readv(2), BUGS). Only pread proves its end.
+        if (got == 0) errno = EAGAIN;
+        if (got > 0) return got;
+        // overlayfs and tmpfs reject the flag, and sandboxes can reject the system call.
+        if (errno != EOPNOTSUPP && errno != ENOSYS && errno != EINVAL && errno != EPERM) return -1;
+    }
+#endif
+    if (method == RP_PROMPT_READS_WITH_FLAG) {
+        method = is_in_memory(fd) ? RP_PROMPT_READS_ALWAYS : RP_PROMPT_READS_NEVER;
+        atomic_store_explicit(&file->prompt_reads, method, memory_order_relaxed);
+    }
+    if (method == RP_PROMPT_READS_ALWAYS) return pread(fd, bytes, count, offset);
+    errno = EAGAIN;
+    return -1;
+}
+
+// Each page of a database is in the WAL or in the file, so a read beyond the end of the file means that the file is
+// damaged. The result is never SQLITE_IOERR_SHORT_READ, after which SQLite would continue with a page of zeros.
 int rp_file_read(rp_file *file, void *bytes, int count, int64_t offset, bool may_block) {
     uint8_t *to = bytes;
     size_t left = (size_t)count;
@@ -184,16 +213,14 @@ int rp_file_read(rp_file *file, void *bytes, int count, int64_t offset, bool may
             put4byte(template + 40, file->schema_version);
             memcpy(to, template + offset, given);
         }
-        return offset + count <= RP_PAGE_SIZE ? SQLITE_OK : SQLITE_IOERR_SHORT_READ;
+        return offset + count <= RP_PAGE_SIZE ? SQLITE_OK : SQLITE_IOERR_READ;
     }
     while (left > 0) {
-        ssize_t got = read_some(fd, to, left, (off_t)offset, may_block);
+        ssize_t got =
+            may_block ? pread(fd, to, left, (off_t)offset) : read_without_waiting(file, fd, to, left, (off_t)offset);
         if (got < 0 && errno == EINTR) continue;
         if (got < 0) return errno == EAGAIN ? RP_WOULD_BLOCK : SQLITE_IOERR_READ;
-        if (got == 0) {
-            memset(to, 0, left); // SQLite requires zeros after a short read
-            return SQLITE_IOERR_SHORT_READ;
-        }
+        if (got == 0) return SQLITE_IOERR_READ;
         to += got;
         left -= (size_t)got;
         offset += got;

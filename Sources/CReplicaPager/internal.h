@@ -175,10 +175,14 @@ static inline bool rp_view_is_doomed(rp_view *view) {
 
 // MARK: file.c
 
+// How a file can be read without waiting for the disk.
+enum { RP_PROMPT_READS_WITH_FLAG, RP_PROMPT_READS_ALWAYS, RP_PROMPT_READS_NEVER };
+
 // The database file. Until the file exists, reads return an empty database.
 typedef struct rp_file {
     char *path;
     atomic_int fd; // -1 if the file does not exist
+    atomic_int prompt_reads; // one of RP_PROMPT_READS_…
     rp_file_calls calls;
     uint32_t schema_version;  // while the file does not exist
     bool is_directory_synced; // this process has synced the directory since the file was created

@@ -48,8 +48,7 @@ static int read_page(rp_main_file *file, rp_frame *frame, void *bytes, int count
     uint32_t pgno = get4byte(frame->header);
     if (pgno == 0) return SQLITE_IOERR_READ;
     int64_t offset = (int64_t)(pgno - 1) * RP_PAGE_SIZE + at;
-    int rc = rp_main_file_read(file, bytes, count, offset);
-    return rc == SQLITE_IOERR_SHORT_READ ? SQLITE_IOERR_READ : rc;
+    return rp_main_file_read(file, bytes, count, offset);
 }
 
 static int wal_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 offset) {

@@ -17,6 +17,10 @@ import Testing
         try self.withDirectory { pager_behavior($0) }
     }
 
+    @Test func emptyReadsNeverBecomeZeros() throws {
+        try self.withDirectory { pager_reads($0) }
+    }
+
     @Test func rejectsStatementsThatBreakReplication() throws {
         try self.withDirectory { pager_restrictions($0) }
     }

@@ -13,12 +13,13 @@ int main(int count, char **words) {
     int repetitions = count > 4 ? atoi(words[4]) : 20;
     int variant = count > 5 ? atoi(words[5]) : 0;
     if (strcmp(program, "behavior") == 0) return pager_behavior(directory);
+    if (strcmp(program, "reads") == 0) return pager_reads(directory);
     if (strcmp(program, "restrictions") == 0) return pager_restrictions(directory);
     if (strcmp(program, "out-of-memory") == 0) return pager_out_of_memory(directory);
     if (strcmp(program, "crashes") == 0) return pager_crashes(directory, seed, repetitions, variant);
     if (strcmp(program, "torture") == 0) return pager_torture(directory, seed, repetitions, variant);
     if (strcmp(program, "benchmark") == 0) return pager_benchmark(directory);
-    fprintf(stderr, "usage: pager-tests behavior|restrictions|out-of-memory|crashes|torture|benchmark"
+    fprintf(stderr, "usage: pager-tests behavior|reads|restrictions|out-of-memory|crashes|torture|benchmark"
                     " [directory [seed [count [variant]]]]\n");
     return 2;
 }

@@ -7,6 +7,9 @@
 /// Checks the documented behavior of the API, case by case.
 int pager_behavior(const char *directory);
 
+/// Lets reads of the database file return nothing or fail, and checks that no data changes.
+int pager_reads(const char *directory);
+
 /// Tries operations that would break replication, with all protection above the VFS removed.
 int pager_restrictions(const char *directory);
 
