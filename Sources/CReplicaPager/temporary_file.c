@@ -1,7 +1,8 @@
 // SQLite's temporary files, such as those for sorting and for TEMP tables. SQLite's default VFS reads and writes them.
-// The functions here only limit their total size.
+// The functions here only choose their directory and limit their total size.
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "internal.h"
 
@@ -45,6 +46,7 @@ typedef struct temporary_file {
     sqlite3_file base;
     rp_quota *quota;
     int64_t size;
+    char *path;         // NULL if SQLite has chosen the name
     sqlite3_file *real; // directly after this structure
 } temporary_file;
 
@@ -58,6 +60,7 @@ static int temporary_close(sqlite3_file *base) {
     int rc = file->real->pMethods->xClose(file->real);
     set_size(file, 0);
     rp_quota_release(file->quota);
+    sqlite3_free(file->path);
     return rc;
 }
 
@@ -152,17 +155,34 @@ int rp_temporary_file_size(int real_size) {
     return (int)sizeof(temporary_file) + real_size;
 }
 
+// Returns a new path next to the database, whose directory may be the only one that the process can write to. The
+// suffix keeps the file from being taken for a database. SQLite removes the name as soon as the file is open.
+static char *path_next_to(const char *database) {
+    const char *slash = strrchr(database, '/');
+    unsigned long long number;
+    sqlite3_randomness(sizeof number, &number);
+    // A VFS may look for parameters after the name, so it ends with two zeros.
+    return sqlite3_mprintf(
+        "%.*stemporary-%016llx-journal%c", slash == NULL ? 0 : (int)(slash + 1 - database), database, number, 0);
+}
+
 int rp_temporary_file_open(rp_vfs *vfs, const char *name, sqlite3_file *base, int flags, int *out_flags) {
     rp_quota *quota = vfs->database->quota;
     if (quota == NULL) return vfs->real->xOpen(vfs->real, name, base, flags, out_flags);
+    char *path = NULL;
+    if (name == NULL && getenv("SQLITE_TMPDIR") == NULL) {
+        name = path = path_next_to(vfs->database->file.path);
+        if (path == NULL) return SQLITE_NOMEM;
+    }
     temporary_file *file = (temporary_file *)base;
     sqlite3_file *real = (sqlite3_file *)(file + 1);
     real->pMethods = NULL;
     int rc = vfs->real->xOpen(vfs->real, name, real, flags, out_flags);
     if (rc != SQLITE_OK) {
         if (real->pMethods != NULL) real->pMethods->xClose(real);
+        sqlite3_free(path);
         return rc;
     }
-    *file = (temporary_file){.base = {&methods}, .quota = rp_quota_retain(quota), .size = 0, .real = real};
+    *file = (temporary_file){.base = {&methods}, .quota = rp_quota_retain(quota), .size = 0, .path = path, .real = real};
     return SQLITE_OK;
 }
