@@ -88,4 +88,5 @@ public let allMessages: [any WireMessage.Type] = [
     ClusterMember.self,
     ClusterConfiguration.self,
     DeleteDatabaseRequest.self,
+    CheckpointedFile.self,
 ]

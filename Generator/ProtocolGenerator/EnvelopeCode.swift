@@ -59,6 +59,10 @@ extension SwiftGenerator {
             writer.line("public var kind: \(envelope.kindName)?")
             writer.documentation("The position of the body in the bytes of the envelope.")
             writer.line("public var body = 0..<0")
+            writer.documentation(
+                "Whether the field of the body occurs several times in a row. Protobuf merges such fields, but "
+                    + "``body`` is only the last of them.")
+            writer.line("public var isBodySplit = false")
             if let critical = message.criticalFields {
                 writer.documentation(
                     "The number of an unknown field from \(critical.lowerBound) to \(critical.upperBound), or `nil` if "
@@ -89,6 +93,7 @@ extension SwiftGenerator {
             writer.indented { writer in
                 writer.block("if let kind = \(envelope.kindName)(protobufKey: key)") { writer in
                     writer.line("let size = try reader.bytes().count")
+                    writer.line("self.isBodySplit = self.kind == kind")
                     writer.line("self.kind = kind")
                     writer.line("self.body = (reader.offset - size)..<reader.offset")
                 }

@@ -187,6 +187,51 @@ void   dqlite__checkpoint_record__free_unpacked
   assert(message->base.descriptor == &dqlite__checkpoint_record__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__checkpointed_file__init
+                     (Dqlite__CheckpointedFile         *message)
+{
+  static const Dqlite__CheckpointedFile init_value = DQLITE__CHECKPOINTED_FILE__INIT;
+  *message = init_value;
+}
+size_t dqlite__checkpointed_file__get_packed_size
+                     (const Dqlite__CheckpointedFile *message)
+{
+  assert(message->base.descriptor == &dqlite__checkpointed_file__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__checkpointed_file__pack
+                     (const Dqlite__CheckpointedFile *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__checkpointed_file__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__checkpointed_file__pack_to_buffer
+                     (const Dqlite__CheckpointedFile *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__checkpointed_file__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__CheckpointedFile *
+       dqlite__checkpointed_file__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__CheckpointedFile *)
+     protobuf_c_message_unpack (&dqlite__checkpointed_file__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__checkpointed_file__free_unpacked
+                     (Dqlite__CheckpointedFile *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__checkpointed_file__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__configuration_record__init
                      (Dqlite__ConfigurationRecord         *message)
 {
@@ -815,6 +860,44 @@ const ProtobufCMessageDescriptor dqlite__checkpoint_record__descriptor =
   dqlite__checkpoint_record__field_indices_by_name,
   1,  dqlite__checkpoint_record__number_ranges,
   (ProtobufCMessageInit) dqlite__checkpoint_record__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__checkpointed_file__field_descriptors[1] =
+{
+  {
+    "is_needed",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CheckpointedFile, is_needed),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__checkpointed_file__field_indices_by_name[] = {
+  0,   /* field[0] = is_needed */
+};
+static const ProtobufCIntRange dqlite__checkpointed_file__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__checkpointed_file__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.CheckpointedFile",
+  "CheckpointedFile",
+  "Dqlite__CheckpointedFile",
+  "dqlite",
+  sizeof(Dqlite__CheckpointedFile),
+  1,
+  dqlite__checkpointed_file__field_descriptors,
+  dqlite__checkpointed_file__field_indices_by_name,
+  1,  dqlite__checkpointed_file__number_ranges,
+  (ProtobufCMessageInit) dqlite__checkpointed_file__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__configuration_record__field_descriptors[2] =

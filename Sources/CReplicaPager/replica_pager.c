@@ -14,12 +14,11 @@
 // page 1, uses the size of the file instead, until redo has applied an entry that repairs the page. No connection reads
 // the database before that.
 static int file_pages(rp_database *database, uint32_t *nPage) {
-    uint8_t header[100];
+    uint8_t header[RP_HEADER_SIZE] = {0};
     int64_t size = 0;
     int rc = rp_file_read(&database->file, header, sizeof header, 0, true);
     if (rc == SQLITE_OK) rc = rp_file_size(&database->file, &size);
-    bool is_whole = memcmp(header, rp_template_prefix, 24) == 0 && get4byte(header + 24) == get4byte(header + 92);
-    *nPage = is_whole ? get4byte(header + 28) : 0;
+    *nPage = rp_header_pages(header);
     if (*nPage == 0 || *nPage > size / RP_PAGE_SIZE) *nPage = (uint32_t)(size / RP_PAGE_SIZE);
     return rc;
 }
@@ -105,15 +104,24 @@ void rp_get_statistics(rp_database *database, rp_statistics *out) {
     out->rejected_frame_writes = atomic_load(&database->rejected_frame_writes);
 }
 
+uint32_t rp_header_pages(const uint8_t header[RP_HEADER_SIZE]) {
+    bool is_whole = memcmp(header, rp_template_prefix, 24) == 0 && get4byte(header + 24) == get4byte(header + 92);
+    return is_whole ? get4byte(header + 28) : 0;
+}
+
+bool rp_header_is_blank(const uint8_t header[RP_HEADER_SIZE]) {
+    return memcmp(header, rp_template_prefix, 16) == 0 && get4byte(header + 28) == 1 &&
+           get4byte(header + 60) == 0 &&          // user_version
+           get4byte(header + 68) == 0 &&          // application_id
+           header[103] == 0 && header[104] == 0; // tables
+}
+
 bool rp_is_blank(rp_database *database) {
-    static const uint8_t zeros[4];
-    uint8_t page[112];
+    uint8_t header[RP_HEADER_SIZE];
     int64_t size = 0;
     return atomic_load(&database->file.fd) >= 0 && rp_file_size(&database->file, &size) == SQLITE_OK &&
-           size == RP_PAGE_SIZE && rp_file_read(&database->file, page, sizeof page, 0, true) == SQLITE_OK &&
-           memcmp(page, rp_template_prefix, 16) == 0 && memcmp(page + 60, zeros, 4) == 0 && // user_version
-           memcmp(page + 68, zeros, 4) == 0 &&                                               // application_id
-           memcmp(page + 103, zeros, 2) == 0;                                                // tables
+           size == RP_PAGE_SIZE && rp_file_read(&database->file, header, sizeof header, 0, true) == SQLITE_OK &&
+           rp_header_is_blank(header);
 }
 
 // MARK: Apply

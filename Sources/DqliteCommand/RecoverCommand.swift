@@ -24,6 +24,7 @@ struct RecoverCommand: AsyncParsableCommand {
             address: .hostname("127.0.0.1", port: 0), dataDirectory: self.dataDir)
         let server = try await DqliteNode(configuration: configuration, logger: logger).recover()
         print("Node \(server.id) in \(self.dataDir) is now the only member of a new cluster.")
+        print("Move the data directories of the other nodes aside, and keep them until you have checked the data.")
         print("Start the other nodes with empty data directories and --join \(server.address), or with --members.")
     }
 }

@@ -1,4 +1,5 @@
 internal import DqliteProtocol
+internal import DqliteRaft
 
 #if canImport(Glibc)
     internal import Glibc
@@ -29,11 +30,41 @@ extension Engine {
             throw failure("open")
         }
         guard access(real, R_OK | W_OK | X_OK) == 0 else { throw failure("write to") }
+        // A new name is durable only after its directory is synced. An earlier process may have ended before that.
+        let parent = open(String(cString: real) + "/..", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard parent >= 0 else { throw failure("sync") }
+        defer { closeDescriptor(parent) }
+        guard fsync(parent) == 0 else { throw failure("sync") }
         return String(cString: real)
     }
 
+    /// Returns `true` if the file system treats names as the same file that differ only in case or in Unicode form, as
+    /// that of macOS does, or if this cannot be determined.
+    static func foldsNames(in directory: String) -> Bool {
+        let probe = directory + "/probe-\u{e9}-journal"
+        guard mkdir(probe, 0o700) == 0 || errno == EEXIST else { return true }
+        defer { rmdir(probe) }
+        return ["/PROBE-\u{e9}-journal", "/probe-e\u{301}-journal"].contains { access(directory + $0, F_OK) == 0 }
+    }
+
+    /// Throws if a file system that folds names would store a new database in the file of another one.
+    static func checkSpelling(
+        of key: DatabaseKey, in directory: String, open: some Sequence<DatabaseKey>
+    ) throws(EngineError) {
+        let files = try Self.files(in: directory)
+        // Strings are equal if they differ only in Unicode form. The detour makes "ß" and "ss" equal, too.
+        func folded(_ key: DatabaseKey) -> String { key.name.uppercased().lowercased() }
+        guard !files.contains(key), let other = (files + open).first(where: { folded($0) == folded(key) }) else {
+            return
+        }
+        throw EngineError(
+            code: FailureCode.cannotOpen,
+            message: "the file system of this node cannot tell the database \"\(key)\" from \"\(other)\"; use a name "
+                + "that differs in more than case or Unicode form")
+    }
+
     /// Returns the names of all database files.
-    static func files(in directory: String) throws(EngineError) -> [[UInt8]] {
+    static func files(in directory: String) throws(EngineError) -> [DatabaseKey] {
         func failure() -> EngineError {
             EngineError(
                 code: FailureCode.cannotOpen,
@@ -41,7 +72,7 @@ extension Engine {
         }
         guard let entries = opendir(directory) else { throw failure() }
         defer { closedir(entries) }
-        var names: [[UInt8]] = []
+        var names: [DatabaseKey] = []
         while true {
             errno = 0
             guard let entry = readdir(entries) else {
@@ -52,8 +83,11 @@ extension Engine {
                 $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
             }
             if name != ".", name != "..", !DatabaseName.reservedSuffixes.contains(where: { name.hasSuffix($0) }) {
-                names.append(Array(name.utf8))
+                names.append(DatabaseKey(name))
             }
         }
     }
 }
+
+/// Inside of ``Engine``, the name `close` refers to its method.
+private func closeDescriptor(_ descriptor: CInt) { close(descriptor) }

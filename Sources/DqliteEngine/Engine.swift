@@ -32,17 +32,14 @@ public final class Engine: Sendable {
     private struct State {
         /// The open databases, with the number of their sessions. A database without sessions stays open only if it
         /// exists.
-        ///
-        /// The key is the name in UTF-8, because Swift considers some strings equal that are different names in the
-        /// file system.
-        var databases: [[UInt8]: OpenDatabase] = [:]
+        var databases: [DatabaseKey: OpenDatabase] = [:]
         /// Increases with each use of a database.
         var uses: UInt64 = 0
         var sessions: [UInt64: EngineSession] = [:]
         var lastSession: UInt64 = 0
         /// The last checkpoint of each database file when the engine started. Open databases track their own
         /// checkpoints.
-        var checkpoints: [String: CheckpointPosition]
+        var checkpoints: [DatabaseKey: CheckpointProgress]
         /// The index up to which all entries are known to be applied.
         var appliedIndex = LogIndex.zero
         /// The database to which an entry is being applied. It must stay open, although it may not exist yet.
@@ -52,6 +49,11 @@ public final class Engine: Sendable {
         var isRecovering = true
         /// Why the engine was closed, or `nil` if it is open.
         var closeReason: String?
+
+        /// Returns the last checkpoint of a database file, or `nil` if there is none.
+        func progress(of key: DatabaseKey) -> CheckpointProgress? {
+            self.databases[key]?.database.state.withLock { $0.checkpoint.progress } ?? self.checkpoints[key]
+        }
     }
 
     let configuration: EngineConfiguration
@@ -63,6 +65,8 @@ public final class Engine: Sendable {
     private let parts: EngineParts
     /// The path of the directory, without symbolic links.
     let directory: String
+    /// Whether the file system treats names as the same file that differ only in case or in Unicode form.
+    private let foldsNames: Bool
     private let state: Mutex<State>
     /// The index of the newest entry that an interrupted checkpoint may have partially written to a file, or zero if
     /// there is none. ``finishRecovery()`` throws unless all entries up to this one have been applied.
@@ -81,13 +85,16 @@ public final class Engine: Sendable {
     ///   - checkpoints: The last checkpoint of each database file, as recorded in the log.
     ///   - events: Receives events for operators, on any thread. It must not block.
     /// - Throws: An error if the directory cannot be created or written to, or if SQLite is too old, not thread-safe,
-    ///   or fails the self-test.
+    ///   or fails the self-test. SQLITE_CORRUPT (11) if a database file is missing or too short.
     public init(
         configuration: EngineConfiguration, replicator: any Replicator,
-        checkpoints: [String: CheckpointPosition] = [:], events: @escaping @Sendable (EngineEvent) -> Void = { _ in }
+        checkpoints: [DatabaseKey: CheckpointProgress] = [:],
+        events: @escaping @Sendable (EngineEvent) -> Void = { _ in }
     ) throws(EngineError) {
         try SQLiteVersion.check()
         self.directory = try Self.openDirectory(configuration.directory)
+        for (key, progress) in checkpoints { try DatabaseFile(path: "\(self.directory)/\(key)").check(progress) }
+        self.foldsNames = configuration.foldsNames ?? Self.foldsNames(in: self.directory)
         if configuration.time == nil { try SelfTest.run(in: self.directory) }
         self.configuration = configuration
         self.pool = WorkerPool(
@@ -179,9 +186,9 @@ public final class Engine: Sendable {
     /// - Throws: An error if a file may contain some pages of an entry that was not applied. Such a file cannot be
     ///   used.
     public func finishRecovery() throws(EngineError) {
-        let unfinished = self.state.withLock { state -> (String, CheckpointPosition)? in
+        let unfinished = self.state.withLock { state -> (DatabaseKey, CheckpointProgress)? in
             for (name, position) in state.checkpoints where position.intent > position.done {
-                let applied = state.databases[Array(name.utf8)]?.database.state.withLock { $0.appliedIndex } ?? .zero
+                let applied = state.databases[name]?.database.state.withLock { $0.appliedIndex } ?? .zero
                 if applied < position.intent { return (name, position) }
             }
             state.isRecovering = false
@@ -192,7 +199,7 @@ public final class Engine: Sendable {
             code: FailureCode.corrupt,
             message:
                 "the file \(self.directory)/\(name) may contain pages of entries up to \(position.intent), but the log "
-                + "does not have all of them; restore the data directory from another node or a backup")
+                + "does not have all of them")
     }
 
     /// Calls ``finishRecovery()`` unless it was called before.
@@ -297,16 +304,36 @@ public final class Engine: Sendable {
         }
         // If a database has no file yet, all of its entries come after the start, and applying them creates the file.
         let names = try Self.files(in: self.directory)
+        let known = self.state.withLock { Set($0.checkpoints.keys).union($0.databases.keys) }
+        for key in known.subtracting(names) { try self.checkRemoval(of: key) }
         return try EngineCopy(of: self, start: start, directory: self.directory, names: names)
+    }
+
+    /// Throws if the file of a database is missing although the database was not deleted. Otherwise, a snapshot would
+    /// pass the loss on to another node.
+    func checkRemoval(of key: DatabaseKey) throws(EngineError) {
+        try self.state.withLock { state throws(EngineError) in
+            guard state.progress(of: key)?.needsFile == true else { return }
+            try self.checkFile(of: key, CheckpointProgress(needsFile: true))
+        }
+    }
+
+    /// Stops the node if a file lacks what its last checkpoint has written.
+    private func checkFile(of key: DatabaseKey, _ progress: CheckpointProgress) throws(EngineError) {
+        do {
+            try DatabaseFile(path: "\(self.directory)/\(key)").check(progress)
+        } catch {
+            if error.code == FailureCode.corrupt { self.parts.events(.failed(error)) }
+            throw error
+        }
     }
 
     /// Returns the index of the newest entry whose pages the file of a database may contain. Throws if the engine is
     /// closed, or if that entry is not durable in this node's log.
-    func intent(of name: [UInt8]) throws(EngineError) -> LogIndex {
+    func intent(of key: DatabaseKey) throws(EngineError) -> LogIndex {
         let intent = try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
-            if let open = state.databases[name] { return open.database.state.withLock { $0.checkpoint.intent } }
-            return state.checkpoints[String(decoding: name, as: UTF8.self)]?.intent ?? .zero
+            return state.progress(of: key)?.intent ?? .zero
         }
         guard intent <= self.parts.replicator.durableIndex else {
             throw EngineError(
@@ -320,12 +347,14 @@ public final class Engine: Sendable {
 
     /// Returns the database with this name, and opens it if necessary.
     private func database(named name: String, _ state: inout State) throws(EngineError) -> Database {
-        let key = Array(name.utf8)
+        let key = DatabaseKey(name)
         state.uses += 1
         if let open = state.databases[key] {
             state.databases[key]?.lastUse = state.uses
             return open.database
         }
+        if self.foldsNames { try Self.checkSpelling(of: key, in: self.directory, open: state.databases.keys) }
+        if let progress = state.checkpoints[key] { try self.checkFile(of: key, progress) }
         var status = stat()
         let exists = lstat("\(self.directory)/\(name)", &status) == 0
         if exists, status.st_mode & S_IFMT == S_IFLNK {
@@ -335,7 +364,7 @@ public final class Engine: Sendable {
         }
         let box = WeakEngine(self)
         let database = try Database(
-            name: name, directory: self.directory, exists: exists, checkpoint: state.checkpoints[name],
+            name: name, directory: self.directory, exists: exists, checkpoint: state.checkpoints[key],
             parts: self.parts,
             checkLimit: { () throws(EngineError) in try box.engine?.checkLimit() },
             checkpointed: { box.engine?.checkpointed(key) })
@@ -354,13 +383,13 @@ public final class Engine: Sendable {
     }
 
     /// Closes the file of a database if it contains all changes and nothing uses it.
-    private static func closeIfComplete(_ key: [UInt8], _ state: inout State) -> Bool {
+    private static func closeIfComplete(_ key: DatabaseKey, _ state: inout State) -> Bool {
         guard let open = state.databases[key], open.sessions == 0, open.database !== state.applying,
             let position = open.database.closeIfComplete()
         else { return false }
         state.databases[key] = nil
         state.appliedIndex = max(state.appliedIndex, open.database.state.withLock { $0.newestEntry })
-        if position.done > .zero { state.checkpoints[open.database.name] = position }
+        if position.done > .zero { state.checkpoints[key] = position }
         return true
     }
 
@@ -368,7 +397,7 @@ public final class Engine: Sendable {
     var openDatabaseCount: Int { self.state.withLock { $0.databases.count } }
 
     /// Releases log entries after a checkpoint of a database, and removes the file if the database was deleted.
-    private func checkpointed(_ key: [UInt8]) {
+    private func checkpointed(_ key: DatabaseKey) {
         self.releaseEntries()
         self.state.withLock { state in if state.closeReason == nil { self.removeIfBlank(key, &state) } }
     }
@@ -377,7 +406,7 @@ public final class Engine: Sendable {
     ///
     /// It does no harm if the file is missing after a crash. The first transaction on a blank database writes its first
     /// page, so applying it without the file has the same result.
-    private func removeIfBlank(_ key: [UInt8], _ state: inout State) {
+    private func removeIfBlank(_ key: DatabaseKey, _ state: inout State) {
         guard let database = state.databases[key]?.database, database.isBlank, Self.closeIfComplete(key, &state) else {
             return
         }
@@ -390,7 +419,7 @@ public final class Engine: Sendable {
         var names = Set(try Self.files(in: self.directory))
         self.state.withLock { state in
             for open in state.databases.values where open.database.exists {
-                names.insert(Array(open.database.name.utf8))
+                names.insert(DatabaseKey(open.database.name))
             }
         }
         guard names.count < self.configuration.maximumDatabases else {
@@ -416,7 +445,7 @@ public final class Engine: Sendable {
         database text: String, encoding: WireEncoding, isStateless: Bool, connection: ObjectIdentifier? = nil
     ) throws(EngineError) -> EngineSession {
         let name = try DatabaseName(text)
-        let key = Array(name.file.utf8)
+        let key = DatabaseKey(name.file)
         return try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
             let open = state.databases.count { $0.value.sessions > 0 }
@@ -441,7 +470,7 @@ public final class Engine: Sendable {
     }
 
     /// Forgets a database that does not exist and that no session has open.
-    private static func forgetUnused(_ key: [UInt8], _ state: inout State) {
+    private static func forgetUnused(_ key: DatabaseKey, _ state: inout State) {
         guard let entry = state.databases[key], entry.sessions == 0, entry.database !== state.applying,
             // The last write of a closed session may still be committed, which creates the database. Therefore, check
             // `isUnsettled` before `exists`.
@@ -454,13 +483,13 @@ public final class Engine: Sendable {
         session.database.state.withLock { $0.sessions[session.number] = nil }
         self.state.withLock { state in
             guard state.sessions.removeValue(forKey: session.number) != nil else { return }
-            let key = Array(session.database.name.utf8)
+            let key = DatabaseKey(session.database.name)
             self.endUse(of: key, &state)
         }
     }
 
     /// Ends the use of a database by a session or a copy.
-    private func endUse(of key: [UInt8], _ state: inout State) {
+    private func endUse(of key: DatabaseKey, _ state: inout State) {
         state.databases[key]?.sessions -= 1
         Self.forgetUnused(key, &state)
         if state.closeReason == nil { self.removeIfBlank(key, &state) }
@@ -469,7 +498,7 @@ public final class Engine: Sendable {
     /// Returns an existing database, which stays open until ``endUse(of:)``.
     func beginUse(of text: String) throws(EngineError) -> Database {
         let name = try DatabaseName(text).file
-        let key = Array(name.utf8)
+        let key = DatabaseKey(name)
         return try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
             let database = try self.database(named: name, &state)
@@ -483,7 +512,7 @@ public final class Engine: Sendable {
     }
 
     func endUse(of database: Database) {
-        self.state.withLock { self.endUse(of: Array(database.name.utf8), &$0) }
+        self.state.withLock { self.endUse(of: DatabaseKey(database.name), &$0) }
     }
 
     /// Interrupts running requests, rolls back open transactions, closes every session, and copies all committed pages

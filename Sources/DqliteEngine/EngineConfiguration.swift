@@ -120,6 +120,9 @@ public struct EngineConfiguration: Sendable {
 
     /// Replacements for the system calls that change files, for tests.
     package var fileCalls: FileCalls?
+    /// Whether the file system ignores the case and the Unicode form of names, for tests. If `nil`, the engine finds
+    /// out.
+    package var foldsNames: Bool?
     #if PlantedDefects
         package var defects: EngineDefects = []
     #endif

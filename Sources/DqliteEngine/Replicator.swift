@@ -38,7 +38,9 @@ public protocol Replicator: AnyObject, Sendable {
     func beginCheckpoint(of database: String, through index: LogIndex) throws(ReplicationFailure)
 
     /// Durably records that the file of a database contains everything up to `index` and was synced. May block.
-    func endCheckpoint(of database: String, at index: LogIndex) throws(ReplicationFailure)
+    ///
+    /// - Parameter needsFile: See ``CheckpointProgress/needsFile``.
+    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure)
 
     /// Allows the log to remove entries up to `index`, because no database needs them.
     func release(through index: LogIndex)

@@ -29,7 +29,7 @@ public final class Log: Sendable {
         /// The index up to which all entries are synced.
         public var durableIndex: LogIndex
         /// The checkpoint progress of each database, by name. The newest changes may not be durable yet.
-        public var checkpoints: [String: CheckpointProgress]
+        public var checkpoints: [DatabaseKey: CheckpointProgress]
         /// The cluster configurations in the log's entries, and the newest one from before the first entry.
         public var configurations: [StoredConfiguration]
         /// The size of all segments in bytes.
@@ -266,8 +266,11 @@ public final class Log: Sendable {
 
     /// Records that a database file is synced and contains all entries up to `index`. The record is durable when this
     /// method returns.
-    public func endCheckpoint(of database: String, at index: LogIndex) throws(LogError) {
+    ///
+    /// - Parameter needsFile: See ``CheckpointProgress/needsFile``.
+    public func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(LogError) {
         try self.saveCheckpoint(of: database) { progress in
+            progress.needsFile = needsFile
             progress.done = max(progress.done, index)
             progress.intent = max(progress.intent, progress.done)
         }
@@ -290,7 +293,7 @@ public final class Log: Sendable {
     {
         precondition(!database.utf8.contains(0), "the name of a database must not contain NUL")
         try self.submitAndWait { machine in
-            var progress = machine.checkpoints[database] ?? CheckpointProgress()
+            var progress = machine.checkpoints[DatabaseKey(database)] ?? CheckpointProgress()
             change(&progress)
             return Record(.checkpoint(database: database, progress))
         }

@@ -68,11 +68,11 @@ struct LogMachine: Sendable {
     // The log, including all accepted records.
     private(set) var map: EntryMap
     private(set) var recent: RecentEntries
-    private(set) var checkpoints: [String: CheckpointProgress]
+    private(set) var checkpoints: [DatabaseKey: CheckpointProgress]
     private(set) var configurations: StoredConfigurations
     private(set) var segments: [Segment]
     /// See ``deletedDatabase(_:)``.
-    private var deletedDatabases: Set<String> = []
+    private var deletedDatabases: Set<DatabaseKey> = []
     private var nextRecord: UInt64
     var currentTerm = Term.zero
 
@@ -93,7 +93,7 @@ struct LogMachine: Sendable {
 
     /// Creates the state machine for a log that recovery has read. All of its records must be durable.
     init(
-        configuration: LogConfiguration, logID: UInt64, map: EntryMap, checkpoints: [String: CheckpointProgress],
+        configuration: LogConfiguration, logID: UInt64, map: EntryMap, checkpoints: [DatabaseKey: CheckpointProgress],
         configurations: StoredConfigurations = StoredConfigurations(), segments: [Segment], lastRecord: UInt64
     ) {
         self.configuration = configuration
@@ -154,8 +154,8 @@ struct LogMachine: Sendable {
             self.recent.append(entries)
             self.configurations.append(entries)
         case .checkpoint(let database, let progress):
-            self.checkpoints[database] = progress == CheckpointProgress() ? nil : progress
-            self.deletedDatabases.remove(database)
+            self.checkpoints[DatabaseKey(database)] = progress == CheckpointProgress() ? nil : progress
+            self.deletedDatabases.remove(DatabaseKey(database))
         case .cut(let index, let term):
             if self.map.term(of: index) == term {
                 self.recent.truncate(after: index)
@@ -199,7 +199,7 @@ struct LogMachine: Sendable {
     /// Lets new segments omit the checkpoint progress of a database that no longer exists. They contain it as long as
     /// the log has entries that the last checkpoint includes.
     mutating func deletedDatabase(_ name: String) {
-        if self.checkpoints[name] != nil { self.deletedDatabases.insert(name) }
+        if self.checkpoints[DatabaseKey(name)] != nil { self.deletedDatabases.insert(DatabaseKey(name)) }
     }
 
     private mutating func forgetDeletedDatabases() {
@@ -214,7 +214,7 @@ struct LogMachine: Sendable {
 
     /// The records that each new segment repeats, because the segments before it can be removed.
     private var carried: [Record] {
-        self.checkpoints.keys.sorted().map { Record(.checkpoint(database: $0, self.checkpoints[$0]!)) }
+        self.checkpoints.keys.sorted().map { Record(.checkpoint(database: $0.name, self.checkpoints[$0]!)) }
             + self.configurations.carried.map { Record(.configuration($0)) }
     }
 
@@ -223,7 +223,7 @@ struct LogMachine: Sendable {
     /// - Returns: The size of the spare file, or `nil` if the file is not ready yet.
     private mutating func prepareSpare(for size: Int) throws(LogError) -> Int? {
         let start =
-            self.checkpoints.keys.reduce(Segment.headerSize) { $0 + Record.checkpointSize($1) }
+            self.checkpoints.keys.reduce(Segment.headerSize) { $0 + Record.checkpointSize($1.name) }
             + self.configurations.carried.reduce(0) { $0 + Record.configurationSize($1) }
         let needed = start + size
         let request = Spare.requested(

@@ -39,7 +39,7 @@ struct LogRecovery {
     private let fileSystem: any LogFileSystem
     private let configuration: LogConfiguration
     private var map = EntryMap(previousIndex: .zero, previousTerm: .zero)
-    private var checkpoints: [String: CheckpointProgress] = [:]
+    private var checkpoints: [DatabaseKey: CheckpointProgress] = [:]
     private var configurations = StoredConfigurations()
     private var segments: [Segment] = []
     private var files: [UInt64: any LogFile] = [:]
@@ -262,7 +262,7 @@ struct LogRecovery {
             self.map.append(entries, segment: segment, offset: offset)
             self.configurations.append(entries)
         case .checkpoint(let database, let progress):
-            self.checkpoints[database] = progress == CheckpointProgress() ? nil : progress
+            self.checkpoints[DatabaseKey(database)] = progress == CheckpointProgress() ? nil : progress
         case .cut(let index, let term):
             // If the entry was in a segment that has been removed, assume that the log contained it.
             if self.map.term(of: index) == term || index < self.map.previousIndex {
@@ -288,5 +288,5 @@ public struct LogContent: Hashable, Sendable {
     /// The cluster configurations in the log's entries, and some from before the first entry.
     public var configurations: [StoredConfiguration]
     /// The checkpoint progress of each database, by name.
-    public var checkpoints: [String: CheckpointProgress]
+    public var checkpoints: [DatabaseKey: CheckpointProgress]
 }

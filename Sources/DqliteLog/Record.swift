@@ -38,8 +38,11 @@ struct Record: Sendable {
             }
         case .checkpoint(let name, let progress):
             let body = CheckpointRecord(name: name, intent: progress.intent.rawValue, done: progress.done.rawValue)
-            bodySize = Self.checkpointSize(name) - Self.headerSize
-            self.head = Self.head(bodySize: bodySize) { body.encodeDqlite(into: &$0, revision: 0) }
+            bodySize = Self.checkpointSize(name) - Self.headerSize - (progress.needsFile ? 0 : 8)
+            self.head = Self.head(bodySize: bodySize) { writer in
+                body.encodeDqlite(into: &writer, revision: 0)
+                if progress.needsFile { CheckpointedFile(isNeeded: true).encodeDqlite(into: &writer, revision: 0) }
+            }
         case .cut(let index, let term):
             let body = CutRecord(lastIndex: index.rawValue, lastTerm: term.rawValue)
             bodySize = 16
@@ -65,9 +68,9 @@ struct Record: Sendable {
     /// The size of the record in a segment, in bytes.
     var size: Int { Self.headerSize + roundedUpToWord(self.bodySize) }
 
-    /// Returns the size of a database's checkpoint record in a segment, in bytes.
+    /// Returns the largest size of a database's checkpoint record in a segment, in bytes.
     static func checkpointSize(_ database: String) -> Int {
-        Self.headerSize + roundedUpToWord(database.utf8.count + 1) + 16
+        Self.headerSize + roundedUpToWord(database.utf8.count + 1) + 24
     }
 
     /// Returns the size of a configuration record in a segment, in bytes.
@@ -170,18 +173,5 @@ struct StoredConfigurations: Sendable {
     mutating func truncateHead(before first: LogIndex) {
         let superseded = self.elements.prefix { $0.index < first }.count - 1
         if superseded > 0 { self.elements.removeFirst(superseded) }
-    }
-}
-
-/// The checkpoint progress of a database.
-public struct CheckpointProgress: Hashable, Sendable {
-    /// The index of the newest entry whose pages a checkpoint may have written to the database file.
-    public var intent: LogIndex
-    /// The index up to which the database file is complete and synced.
-    public var done: LogIndex
-
-    public init(intent: LogIndex = .zero, done: LogIndex = .zero) {
-        self.intent = intent
-        self.done = done
     }
 }

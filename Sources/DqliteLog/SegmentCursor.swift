@@ -80,7 +80,9 @@ extension SegmentCursor.ValidRecord {
             return .entries(entries)
         case .checkpoint:
             let record = try CheckpointRecord(dqlite: &reader, revision: 0)
-            let progress = CheckpointProgress(intent: LogIndex(record.intent), done: LogIndex(record.done))
+            let needsFile = reader.isAtEnd ? false : try CheckpointedFile(dqlite: &reader, revision: 0).isNeeded
+            let progress = CheckpointProgress(
+                intent: LogIndex(record.intent), done: LogIndex(record.done), needsFile: needsFile)
             return .checkpoint(database: record.name, progress)
         case .cut:
             let record = try CutRecord(dqlite: &reader, revision: 0)

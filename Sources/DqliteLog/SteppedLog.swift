@@ -137,7 +137,7 @@ package struct SteppedLog: Sendable {
     /// The index up to which all entries are synced.
     package var durableIndex: LogIndex { self.machine.durableIndex }
     /// The checkpoint progress of each database, by name.
-    package var checkpoints: [String: CheckpointProgress] { self.machine.checkpoints }
+    package var checkpoints: [DatabaseKey: CheckpointProgress] { self.machine.checkpoints }
     /// The cluster configurations in the log's entries, and the newest one from before the first entry.
     package var configurations: [StoredConfiguration] { self.machine.configurations.elements }
 

@@ -122,7 +122,7 @@ struct EngineMemoryTests {
         let last = LogIndex(UInt64(entries.count))
         // The file of `one` is complete, and the file of `two` is missing.
         log.change { state in
-            state.checkpoints = ["one": CheckpointPosition(intent: last, done: last)]
+            state.checkpoints = ["one": CheckpointProgress(intent: last, done: last)]
             state.released = .zero
         }
         try FileManager.default.removeItem(atPath: first.directory + "/two")

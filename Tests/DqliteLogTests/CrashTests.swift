@@ -60,7 +60,7 @@ import Testing
                 try log.append(sizes, fill: UInt8.random(in: 0...255, using: &random))
             case 9:
                 let database = ["one.db", "two.db", "a database with a long name"].randomElement(using: &random)!
-                var progress = log.machine.checkpoints[database] ?? CheckpointProgress()
+                var progress = log.machine.checkpoints[DatabaseKey(database)] ?? CheckpointProgress()
                 if random.once(in: 2) {
                     progress.intent = log.machine.map.lastIndex
                 } else {

@@ -9,7 +9,7 @@ struct Model: Equatable {
     var previousIndex = LogIndex.zero
     var previousTerm = Term.zero
     var entries: [Entry] = []
-    var checkpoints: [String: CheckpointProgress] = [:]
+    var checkpoints: [DatabaseKey: CheckpointProgress] = [:]
 
     var lastIndex: LogIndex { self.entries.last?.index ?? self.previousIndex }
     var lastTerm: Term { self.entries.last?.term ?? self.previousTerm }
@@ -24,7 +24,7 @@ struct Model: Equatable {
         switch effect {
         case .entries(let entries): self.entries += entries
         case .checkpoint(let name, let progress):
-            self.checkpoints[name] = progress == CheckpointProgress() ? nil : progress
+            self.checkpoints[DatabaseKey(name)] = progress == CheckpointProgress() ? nil : progress
         case .cut(let index, let term):
             if self.term(of: index) == term {
                 self.entries.removeLast(index.distance(to: self.lastIndex))

@@ -68,7 +68,7 @@ import Testing
             #expect(log.status.durableIndex == LogIndex(300))
             #expect(log.status.checkpoints == ["db": CheckpointProgress(intent: LogIndex(250))])
             try Self.check(log, through: 300)
-            try log.endCheckpoint(of: "db", at: LogIndex(240))
+            try log.endCheckpoint(of: "db", at: LogIndex(240), needsFile: false)
             try log.truncateTail(after: LogIndex(299))
             #expect(log.term(of: LogIndex(300)) == nil)
             try Self.append([Self.entry(300), Self.entry(301)], to: log)
@@ -83,7 +83,7 @@ import Testing
             var log = try Log(directory: path + "/log", configuration: Self.configuration())
             try log.save(HardState(term: Term(1)))
             for index in UInt64(1)...300 { try Self.append([Self.entry(index)], to: log) }
-            for name in ["deleted", "other"] { try log.endCheckpoint(of: name, at: LogIndex(100)) }
+            for name in ["deleted", "other"] { try log.endCheckpoint(of: name, at: LogIndex(100), needsFile: false) }
             log.deletedDatabase("deleted")
             // The log still has the entries, so recovery must know that the checkpoint includes them.
             for index in UInt64(301)...600 { try Self.append([Self.entry(index)], to: log) }

@@ -231,7 +231,7 @@ extension Node {
 extension DatabaseFiles.Snapshot {
     fileprivate func plan(for log: SteppedLog) -> InstallationPlan {
         InstallationPlan(
-            for: self.metadata, databases: [DatabaseFiles.database: self.intent], log: log.status,
+            for: self.metadata, databases: [DatabaseKey(DatabaseFiles.database): self.intent], log: log.status,
             term: log.term(of: self.metadata.index), savedTerm: log.hardState.term)
     }
 }

@@ -64,7 +64,7 @@ final class Node: @unchecked Sendable {
             try Self.install(snapshot, &log, host.files)
         }
         try host.files.removeLeftovers()
-        let checkpoint = log.checkpoints[DatabaseFiles.database] ?? CheckpointProgress()
+        let checkpoint = log.checkpoints[DatabaseKey(DatabaseFiles.database)] ?? CheckpointProgress()
         self.storage = NodeLog(log)
         self.database =
             if plan.usesEngine {

@@ -133,6 +133,15 @@ void rp_get_statistics(rp_database *database, rp_statistics *out);
 /// `user_version` nor an `application_id`. Call this only if the file contains all committed changes.
 bool rp_is_blank(rp_database *database);
 
+/// The number of bytes at the start of page 1 that the following functions examine.
+#define RP_HEADER_SIZE 112
+
+/// Returns the size of a database in pages, or 0 if the start of its first page is not valid.
+uint32_t rp_header_pages(const uint8_t header[RP_HEADER_SIZE]);
+
+/// Returns `true` if the start of page 1 describes an empty database. See `rp_is_blank`.
+bool rp_header_is_blank(const uint8_t header[RP_HEADER_SIZE]);
+
 // MARK: Copies
 
 /// The committed pages of a database, as they were when the copy began. Changes and checkpoints continue, but the WAL

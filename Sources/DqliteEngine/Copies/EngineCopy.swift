@@ -30,13 +30,13 @@ public final class EngineCopy: Sendable {
     }
 
     private struct State {
-        var names: ArraySlice<[UInt8]>
+        var names: ArraySlice<DatabaseKey>
         var current: OpenFile?
         var newestIntent: LogIndex
     }
 
     private struct OpenFile {
-        let name: [UInt8]
+        let name: DatabaseKey
         let descriptor: CInt
         let size: Int
         var offset = 0
@@ -50,15 +50,15 @@ public final class EngineCopy: Sendable {
     private let directory: String
     private let state: Mutex<State>
 
-    init(of engine: Engine, start: LogIndex, directory: String, names: [[UInt8]]) throws(EngineError) {
+    init(of engine: Engine, start: LogIndex, directory: String, names: [DatabaseKey]) throws(EngineError) {
         self.engine = engine
         self.start = start
         self.directory = directory
         var size = 0
-        var databases: [[UInt8]] = []
-        for name in names.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+        var databases: [DatabaseKey] = []
+        for name in names.sorted() {
             // Skip files that the engine would not open.
-            guard (try? DatabaseName(entry: String(decoding: name, as: UTF8.self), at: start)) != nil else { continue }
+            guard (try? DatabaseName(entry: name.name, at: start)) != nil else { continue }
             var status = stat()
             let path = Self.path(of: name, in: directory)
             guard lstat(path, &status) == 0 else { throw Self.failure("read", path) }
@@ -74,8 +74,8 @@ public final class EngineCopy: Sendable {
         if let file = self.state.withLock({ $0.current }) { close(file.descriptor) }
     }
 
-    private static func path(of name: [UInt8], in directory: String) -> String {
-        "\(directory)/\(String(decoding: name, as: UTF8.self))"
+    private static func path(of name: DatabaseKey, in directory: String) -> String {
+        "\(directory)/\(name)"
     }
 
     private static func failure(_ what: String, _ path: String) -> EngineError {
@@ -87,12 +87,13 @@ public final class EngineCopy: Sendable {
     public func nextFile() throws(EngineError) -> File? {
         try self.state.withLock { state throws(EngineError) in
             precondition(state.current == nil, "call endFile() before nextFile()")
-            var next: (name: [UInt8], path: String, descriptor: CInt)?
+            var next: (name: DatabaseKey, path: String, descriptor: CInt)?
             while next == nil {
                 guard let name = state.names.popFirst() else { return nil }
                 let path = Self.path(of: name, in: self.directory)
                 let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
                 if descriptor < 0, errno == ENOENT {
+                    try self.engine.checkRemoval(of: name)
                     // The database was deleted. The receiver must apply the entries up to the deletion.
                     state.newestIntent = max(state.newestIntent, try self.engine.intent(of: name))
                 } else {
@@ -108,7 +109,7 @@ public final class EngineCopy: Sendable {
                 throw error
             }
             state.current = OpenFile(name: name, descriptor: descriptor, size: Int(status.st_size))
-            return File(name: String(decoding: name, as: UTF8.self), size: Int(status.st_size))
+            return File(name: name.name, size: Int(status.st_size))
         }
     }
 

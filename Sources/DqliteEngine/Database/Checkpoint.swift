@@ -1,23 +1,12 @@
-public import DqliteRaft
-
-/// The last checkpoint of a database file, as recorded in the log.
-public struct CheckpointPosition: Hashable, Sendable {
-    /// The index of the newest entry whose pages a checkpoint may have written into the file.
-    public var intent: LogIndex
-    /// The index up to which the file is complete and synced.
-    public var done: LogIndex
-
-    public init(intent: LogIndex, done: LogIndex) {
-        self.intent = intent
-        self.done = done
-    }
-}
+internal import DqliteRaft
 
 /// The progress of a database's checkpoints, and when the next one is due.
 struct CheckpointState {
     /// The index up to which checkpoints may write pages into the file. It is durable in the log.
     var intent = LogIndex.zero
     var done = LogIndex.zero
+    /// See ``CheckpointProgress/needsFile``.
+    var needsFile = false
     /// The lowest index whose applied entry the file may lack, or `nil` if the file is complete.
     var oldestUnsaved: LogIndex?
     /// Whether a checkpoint is running or scheduled.
@@ -35,6 +24,12 @@ struct CheckpointState {
     private(set) var isBroken = false
     /// Whether the last attempt to copy pages failed.
     var isFailing = false
+
+    /// The progress that the log has recorded.
+    var progress: CheckpointProgress {
+        get { CheckpointProgress(intent: self.intent, done: self.done, needsFile: self.needsFile) }
+        set { (self.intent, self.done, self.needsFile) = (newValue.intent, newValue.done, newValue.needsFile) }
+    }
 
     /// Records an applied entry, unless a checkpoint has already included it.
     mutating func applied(_ index: LogIndex, now: Instant, idleLimit: Duration) {

@@ -138,9 +138,10 @@ extension Database {
             }
             return false
         }
+        let needsFile = !self.pager.isBlank
         do throws(ReplicationFailure) {
             try self.parts.checkpointGate.pass { () throws(ReplicationFailure) in
-                try self.parts.replicator.endCheckpoint(of: self.name, at: index)
+                try self.parts.replicator.endCheckpoint(of: self.name, at: index, needsFile: needsFile)
             }
         } catch {
             self.pager.endBackfill(isComplete: false)
@@ -150,6 +151,7 @@ extension Database {
         self.pager.endBackfill(isComplete: true)
         let idleLimit = self.pager.statistics.pages == 1 ? .zero : self.policy.checkpointIdleLimit
         let wasFailing = self.state.withLock { state in
+            state.checkpoint.needsFile = needsFile
             state.checkpoint.completed(
                 index, applied: state.appliedIndex, now: self.parts.clock.now, idleLimit: idleLimit)
             defer { state.checkpoint.isFailing = false }

@@ -113,7 +113,7 @@ final class Database: AlarmTarget {
 
     /// - Parameter checkpoint: The last checkpoint of the file, or `nil` if the log has no record of one.
     init(
-        name: String, directory: String, exists: Bool, checkpoint: CheckpointPosition?, parts: EngineParts,
+        name: String, directory: String, exists: Bool, checkpoint: CheckpointProgress?, parts: EngineParts,
         checkLimit: @escaping @Sendable () throws(EngineError) -> Void, checkpointed: @escaping @Sendable () -> Void
     ) throws(EngineError) {
         self.name = name
@@ -135,15 +135,17 @@ final class Database: AlarmTarget {
         if let checkpoint {
             self.state.withLock { state in
                 state.appliedIndex = checkpoint.done
-                state.checkpoint.done = checkpoint.done
-                state.checkpoint.intent = checkpoint.intent
+                state.checkpoint.progress = checkpoint
             }
         }
     }
 
     /// Whether the file contains all changes, and the database has no tables and no settings.
     var isBlank: Bool {
-        self.state.withLock { $0.checkpoint.oldestUnsaved == nil && $0.checkpoint.done > .zero } && self.pager.isBlank
+        let mayBeBlank = self.state.withLock {
+            $0.checkpoint.oldestUnsaved == nil && $0.checkpoint.done > .zero && !$0.checkpoint.needsFile
+        }
+        return mayBeBlank && self.pager.isBlank
     }
 
     /// Whether the database exists. Its first committed entry creates it.
@@ -374,10 +376,10 @@ final class Database: AlarmTarget {
     /// Closes the file if it contains all changes and nothing uses the database.
     ///
     /// - Returns: The last checkpoint of the file, or `nil` if the database stays open.
-    func closeIfComplete() -> CheckpointPosition? {
-        let position = self.state.withLock { state -> CheckpointPosition? in
+    func closeIfComplete() -> CheckpointProgress? {
+        let position = self.state.withLock { state -> CheckpointProgress? in
             guard state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken else { return nil }
-            return CheckpointPosition(intent: state.checkpoint.intent, done: state.checkpoint.done)
+            return state.checkpoint.progress
         }
         guard let position, !self.isUnsettled, self.close() else { return nil }
         return position

@@ -275,8 +275,9 @@ final class RaftDriver: Replicator {
         try self.mark { () throws(LogError) in try self.log.beginCheckpoint(of: database, through: index) }
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex) throws(ReplicationFailure) {
-        try self.mark { () throws(LogError) in try self.log.endCheckpoint(of: database, at: index) }
+    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
+        try self.mark { () throws(LogError) in try self.log.endCheckpoint(of: database, at: index, needsFile: needsFile)
+        }
     }
 
     private func mark(_ body: () throws(LogError) -> Void) throws(ReplicationFailure) {

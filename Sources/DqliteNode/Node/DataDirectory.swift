@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire
@@ -32,6 +33,9 @@ final class DataDirectory: Sendable {
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else {
             throw DqliteNodeError(.dataDirectory, "cannot create the directory \(path): \(lastSystemError())")
         }
+        // A new name is durable only after its directory is synced. The node may have no right to read that directory,
+        // if an administrator has created the data directory in it.
+        try? SnapshotFiles.syncDirectory(path + "/..")
         let descriptor = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
             throw DqliteNodeError(.dataDirectory, "cannot use the directory \(path): \(lastSystemError())")
@@ -97,7 +101,7 @@ final class DataDirectory: Sendable {
         do throws(WireError) {
             return try NodeIdentity(sealed: bytes)
         } catch {
-            throw DqliteNodeError(.dataDirectory, "\(self.identityPath) is damaged: \(error)")
+            throw DqliteNodeError.damage(.dataDirectory, "\(self.identityPath) is damaged: \(error)")
         }
     }
 
@@ -130,14 +134,7 @@ final class DataDirectory: Sendable {
         try self.isLocked.withLock { (isLocked) throws(DqliteNodeError) -> NodeIdentity in
             guard isLocked else { throw DqliteNodeError(.stopped, "the node has stopped") }
             let current = try self.identity()
-            if current == nil, let name = self.firstDatabase {
-                throw DqliteNodeError(
-                    .dataDirectory,
-                    """
-                    \(self.databases)/\(name) was not created by this node, so other nodes would never get its data; \
-                    remove it, and import it as docs/operations.md describes
-                    """)
-            }
+            if current == nil { try self.checkIsNew() }
             var identity = current ?? NodeIdentity(directoryID: UInt64.random(in: 1...UInt64.max))
             change(&identity)
             if identity == current { return identity }
@@ -152,10 +149,23 @@ final class DataDirectory: Sendable {
         }
     }
 
+    /// Throws an error if a directory without an identity contains data.
+    private func checkIsNew() throws(DqliteNodeError) {
+        if (try? SnapshotFiles.textNames(in: self.log))?.isEmpty == false {
+            throw .damage(.dataDirectory, "\(self.identityPath) is missing, although \(self.log) exists")
+        }
+        guard let name = self.firstDatabase else { return }
+        throw DqliteNodeError(
+            .dataDirectory,
+            """
+            \(self.databases)/\(name) was not created by this node, so other nodes would never get its data; keep the \
+            file, and import it into a new data directory as docs/operations.md describes
+            """)
+    }
+
     /// The name of a file among the databases, or `nil` if there are none.
-    private var firstDatabase: String? {
-        let names = try? SnapshotFiles.names(in: Array(self.databases.utf8CString))
-        return names?.first.map { $0.withUnsafeBufferPointer { String(cString: $0.baseAddress!) } }
+    var firstDatabase: String? {
+        try? SnapshotFiles.textNames(in: self.databases).first { (try? Engine.checkFileName($0)) != nil }
     }
 
     /// Writes and syncs a temporary file before renaming it, so that a crash leaves either the old file or the new one.

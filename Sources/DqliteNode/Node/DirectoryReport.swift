@@ -32,7 +32,12 @@ package struct DirectoryReport: Sendable {
         self.directory = DirectoryID(rawValue: identity.directoryID)
         // If the node was killed during its first start, it may have no log yet.
         if try SnapshotFiles.exists(directory.log) {
-            let log = try Log.content(ofDirectory: directory.log)
+            let log: LogContent
+            do {
+                log = try Log.content(ofDirectory: directory.log)
+            } catch {
+                throw DqliteNodeError(.dataDirectory, "cannot read the log", error)
+            }
             self.term = log.hardState.term
             self.lastIndex = log.lastIndex
             self.lastTerm = log.lastTerm
@@ -51,7 +56,7 @@ package struct DirectoryReport: Sendable {
     }
 }
 
-extension [String: CheckpointProgress] {
+extension [DatabaseKey: CheckpointProgress] {
     /// The index of the newest entry of which a database file may contain only some pages, or zero if there is none.
     var neededIndex: LogIndex { self.values.lazy.filter { $0.intent > $0.done }.map(\.intent).max() ?? .zero }
 }

@@ -174,10 +174,8 @@ extension DqliteNode {
                 // This changes only the log, and appends the new configuration as its last step. A crash therefore
                 // leaves either the old cluster or the new one.
                 try log.recover(identity)
-            } catch let error as LogError {
-                throw DqliteNodeError(.dataDirectory, "cannot write the log: \(error)")
-            } catch let error as SnapshotError {
-                throw DqliteNodeError(.dataDirectory, "\(error)")
+            } catch {
+                throw DqliteNodeError(.dataDirectory, "cannot recover the node", error)
             }
             withExtendedLifetime(directory) {}
             return DqliteServer(id: identity.nodeID, address: address)

@@ -37,7 +37,7 @@ extension DqliteNode {
                 try SnapshotFiles.rename(path, to: directory.databases + "/" + name)
                 try SnapshotFiles.syncDirectory(directory.databases)
                 try SnapshotFiles.syncDirectory(directory.path)
-                try log.endCheckpoint(of: name, at: Log.importIndex)
+                try log.endCheckpoint(of: name, at: Log.importIndex, needsFile: true)
             } catch let error as EngineError {
                 throw DqliteNodeError(.engine, error.message)
             } catch let error as LogError {
@@ -52,7 +52,7 @@ extension DqliteNode {
 extension Log {
     /// The index up to which the log of a node with imported databases has no entries. Nodes that join its cluster
     /// therefore need a snapshot, which contains the databases.
-    fileprivate static var importIndex: LogIndex { LogIndex(1) }
+    static var importIndex: LogIndex { LogIndex(1) }
 
     /// Prepares a new log as if the node had created a cluster and then removed the first entry.
     ///

@@ -313,11 +313,8 @@ public final class DqliteNode: Service {
                     throw error
                 }
                 return member
-            } catch let error as DqliteNodeError {
-                throw error
             } catch {
-                let reason = (error as? EngineError)?.message ?? "\(error)"
-                throw DqliteNodeError(.engine, "cannot start the storage: \(reason)")
+                throw DqliteNodeError(.engine, "cannot start the storage", error)
             }
         }
     }
@@ -339,7 +336,7 @@ public final class DqliteNode: Service {
                 "Discarded writes that were not replicated",
                 metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
         case .failed(let error):
-            failure.fail(error.message)
+            failure.fail(DqliteNodeError(.engine, "the storage has failed", error).message)
         }
     }
 

@@ -66,6 +66,10 @@ final class Member: Sendable {
             if let installation = try SnapshotInstallation.find(in: directory) {
                 _ = try installation.install(into: log)
             }
+            if log.isPristine, let name = directory.firstDatabase {
+                throw DqliteNodeError.damage(
+                    .dataDirectory, "\(directory.log) is missing or empty, but \(directory.databases)/\(name) exists")
+            }
             if configuration.bootstraps(as: node.id), log.isPristine {
                 let server = Configuration.Server(
                     id: self.id, address: node.address, role: .voter, directory: node.directory)
@@ -124,14 +128,9 @@ final class Member: Sendable {
 
     /// Opens an engine, and applies all entries up to `applied`.
     func makeEngine(applied: LogIndex) throws -> Engine {
-        let status = self.log.status
-        for name in status.checkpoints.keys where try !SnapshotFiles.exists(self.directory.databases + "/" + name) {
-            self.log.deletedDatabase(name)
-        }
         let engine = try Engine(
             configuration: self.configuration.engine(in: self.directory.databases), replicator: self.driver,
-            checkpoints: status.checkpoints.mapValues { CheckpointPosition(intent: $0.intent, done: $0.done) },
-            events: self.report)
+            checkpoints: try self.log.checkpoints(ofFilesIn: self.directory.databases), events: self.report)
         do {
             try engine.redo(self.log, through: applied)
             // After a snapshot, the log may still lack entries that the database files contain partially. In that case,
@@ -212,7 +211,7 @@ extension Log {
                 do {
                     return (index: stored.index, configuration: try Configuration(decoding: stored.data))
                 } catch {
-                    throw DqliteNodeError(
+                    throw DqliteNodeError.damage(
                         .engine, "the cluster configuration in entry \(stored.index) of the log is damaged: \(error)")
                 }
             }

@@ -121,15 +121,15 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
         case .itself: "this node has connected to itself"
         case .recovered: "the other node belongs to a recovered cluster, whose members will contact this node"
         case .sameID(let id):
-            "both nodes have the ID \(id); keep the one whose data you need, and start the other one with an empty "
-                + "data directory, and with another ID if you have set it (--id)"
+            "both nodes have the ID \(id); keep the one whose data you need, move the data directory of the other "
+                + "one aside, and start it again, with another ID if you have set it (--id)"
         case .secret: "the nodes have different secrets; set the same secret on all nodes (--secret-file)"
         case .noSecret:
             "other machines can reach this node, but it has no secret; set the same secret on all nodes (--secret-file)"
         case .noCluster: "the other node belongs to no cluster yet"
         case .otherCluster(let other, let own):
             "the other node belongs to cluster \(other), and this node to cluster \(own); keep the node whose data "
-                + "you need, and start the other one with an empty data directory"
+                + "you need, move the data directory of the other one aside, and start it again"
         }
     }
 }

@@ -189,8 +189,8 @@ private enum JoiningError: Error, CustomStringConvertible {
             "node \(id) is a member at \(address); stop that node if this one replaces it, or start this one with "
                 + "another ID (--id)"
         case .addressInUse(let id):
-            "node \(id) is a member at the address of this node; if this node replaces it, start this one with "
-                + "--id \(id) and an empty data directory"
+            "node \(id) is a member at the address of this node; if this node replaces it, move the data "
+                + "directory of this one aside, and start it with --id \(id)"
         }
     }
 }

@@ -33,7 +33,8 @@ package struct InstallationPlan: Sendable {
     ///   - term: The term of the log's entry at the snapshot's index, or `nil` if the log does not contain it.
     ///   - savedTerm: The newest term that the node has saved.
     package init(
-        for snapshot: SnapshotMetadata, databases: [String: LogIndex], log: Log.Status, term: Term?, savedTerm: Term
+        for snapshot: SnapshotMetadata, databases: [DatabaseKey: LogIndex], log: Log.Status, term: Term?,
+        savedTerm: Term
     ) {
         let index = snapshot.index
         let previous = log.firstIndex.previous
@@ -56,7 +57,7 @@ package struct InstallationPlan: Sendable {
         for name in Set(log.checkpoints.keys).union(databases.keys).sorted() {
             // The log forgets databases that the snapshot does not contain.
             let progress = databases[name].map { CheckpointProgress(intent: max($0, index), done: index) }
-            steps.append(.changeLog(.saveCheckpoint(of: name, progress ?? CheckpointProgress())))
+            steps.append(.changeLog(.saveCheckpoint(of: name.name, progress ?? CheckpointProgress())))
         }
         self.steps = steps + [.replaceFiles, .removeRecord]
     }

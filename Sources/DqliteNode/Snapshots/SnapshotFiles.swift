@@ -149,6 +149,13 @@ enum SnapshotFiles {
         return names
     }
 
+    /// Returns the names of the files in a directory.
+    static func textNames(in path: String) throws(SnapshotError) -> [String] {
+        try Self.names(in: Array(path.utf8CString)).map {
+            $0.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
+        }
+    }
+
     private static func failure(_ what: String, _ path: [CChar]) -> SnapshotError {
         path.withUnsafeBufferPointer { Self.failure(what, String(cString: $0.baseAddress!)) }
     }

@@ -88,7 +88,7 @@ struct SnapshotInstallation: Sendable {
     func install(into log: Log) throws(SnapshotError) -> Outcome {
         let plan = InstallationPlan(
             for: self.metadata,
-            databases: Dictionary(self.databases.map { ($0.name, $0.intent) }, uniquingKeysWith: max),
+            databases: Dictionary(self.databases.map { (DatabaseKey($0.name), $0.intent) }, uniquingKeysWith: max),
             log: log.status, term: log.term(of: self.metadata.index), savedTerm: log.hardState.term)
         for step in plan.steps { try self.perform(step, log) }
         return plan.isOutdated ? .outdated : .installed

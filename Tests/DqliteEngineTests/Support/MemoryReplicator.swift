@@ -16,7 +16,7 @@ final class MemoryReplicator: Replicator {
         var lastTerm: UInt64 = 0
         var commitsImmediately = true
         var refusal: ProposalRejection?
-        var checkpoints: [String: CheckpointPosition] = [:]
+        var checkpoints: [DatabaseKey: CheckpointProgress] = [:]
         var released = LogIndex.zero
         /// The index of the last entry that is durable on this node, or `nil` if all entries are durable.
         var durableLimit: Int?
@@ -175,14 +175,14 @@ final class MemoryReplicator: Replicator {
         try self.mark(database) { $0.intent = max($0.intent, index) }
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex) throws(ReplicationFailure) {
-        try self.mark(database) { $0.done = index }
+    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
+        try self.mark(database) { ($0.done, $0.needsFile) = (index, needsFile) }
     }
 
-    private func mark(_ database: String, _ change: (inout CheckpointPosition) -> Void) throws(ReplicationFailure) {
+    private func mark(_ database: String, _ change: (inout CheckpointProgress) -> Void) throws(ReplicationFailure) {
         let failure = self.state.withLock { state -> ReplicationFailure? in
             if let failure = state.markFailure { return failure }
-            change(&state.checkpoints[database, default: CheckpointPosition(intent: .zero, done: .zero)])
+            change(&state.checkpoints[DatabaseKey(database), default: CheckpointProgress()])
             return nil
         }
         if let failure { throw failure }

@@ -135,7 +135,7 @@ final class CrashTrial {
     private func follow(_ log: Log) throws {
         let status = log.status
         for (database, done) in self.node.files.unfinished
-        where status.checkpoints[database]?.intent ?? .zero <= done {
+        where status.checkpoints[DatabaseKey(database)]?.intent ?? .zero <= done {
             throw CrashTrialError("the log has no intent record for pages that were written into \(database)")
         }
         guard status.lastIndex >= self.replayed else {

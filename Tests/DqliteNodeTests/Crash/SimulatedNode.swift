@@ -100,7 +100,7 @@ final class SimulatedNode {
             self.replicator = replicator
             let skipsRedo = self.defect == .skipsRedo
             let checkpoints = log.status.checkpoints.mapValues {
-                CheckpointPosition(intent: $0.intent, done: skipsRedo ? $0.intent : $0.done)
+                CheckpointProgress(intent: $0.intent, done: skipsRedo ? $0.intent : $0.done)
             }
             var configuration = EngineConfiguration(directory: self.files.directory)
             configuration.fileCalls = self.files.calls

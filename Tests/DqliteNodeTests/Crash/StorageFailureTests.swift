@@ -265,13 +265,13 @@ import Testing
         // Writes are still durable, because the log has them.
         for number in 12..<32 { try client.exec(Self.insert(number)) }
         #expect(try self.count(client) == 31)
-        let done = node.log?.status.checkpoints[Self.database]?.done
+        let done = node.log?.status.checkpoints[DatabaseKey(Self.database)]?.done
         node.stop()
         #expect(node.files.counts.syncs == before.syncs)
         #expect(node.files.counts.writes == before.writes)
         #expect(node.reports.now.engineFailures.count == 1)
         let again = try self.restart(node)
-        #expect(node.log?.status.checkpoints[Self.database]?.done ?? .zero >= done ?? .zero)
+        #expect(node.log?.status.checkpoints[DatabaseKey(Self.database)]?.done ?? .zero >= done ?? .zero)
         #expect(try self.count(again) == 31)
         node.stop()
         #expect(node.files.violations == [])

@@ -119,8 +119,8 @@ final class TrialReplicator: Replicator {
         try self.local.beginCheckpoint(of: database, through: index)
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex) throws(ReplicationFailure) {
-        try self.local.endCheckpoint(of: database, at: index)
+    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
+        try self.local.endCheckpoint(of: database, at: index, needsFile: needsFile)
         self.files.checkpointEnded(of: database, at: index)
     }
 

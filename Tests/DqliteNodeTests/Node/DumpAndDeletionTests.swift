@@ -1,5 +1,6 @@
 import DqliteClient
 import DqliteLog
+import DqliteRaft
 import Logging
 import NIOCore
 import Synchronization

@@ -76,8 +76,8 @@ import Testing
         let progress = log.status.checkpoints
         #expect(progress["old.db"] == nil)
         for file in scene.content.files {
-            #expect(progress[file.name]?.done == scene.content.metadata.index)
-            #expect(progress[file.name]?.intent == max(file.intent, scene.content.metadata.index))
+            #expect(progress[DatabaseKey(file.name)]?.done == scene.content.metadata.index)
+            #expect(progress[DatabaseKey(file.name)]?.intent == max(file.intent, scene.content.metadata.index))
         }
         try follower.openEngine()
         #expect(follower.engine?.recoveryTarget == scene.content.newestIntent)

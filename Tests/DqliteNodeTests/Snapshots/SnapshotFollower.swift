@@ -70,7 +70,7 @@ final class SnapshotFollower {
     func openEngine(ignoresIntents: Bool = false) throws {
         let log = self.log!
         let checkpoints = log.status.checkpoints.mapValues {
-            CheckpointPosition(intent: ignoresIntents ? $0.done : $0.intent, done: $0.done)
+            CheckpointProgress(intent: ignoresIntents ? $0.done : $0.intent, done: $0.done)
         }
         self.engine = try Engine(
             configuration: EngineConfiguration(directory: self.directory!.databases),
@@ -167,8 +167,9 @@ private final class FollowingReplicator: Replicator {
         try Self.mark { () throws(LogError) in try self.log.beginCheckpoint(of: database, through: index) }
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex) throws(ReplicationFailure) {
-        try Self.mark { () throws(LogError) in try self.log.endCheckpoint(of: database, at: index) }
+    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
+        try Self.mark { () throws(LogError) in try self.log.endCheckpoint(of: database, at: index, needsFile: needsFile)
+        }
     }
 
     private static func mark(_ body: () throws(LogError) -> Void) throws(ReplicationFailure) {

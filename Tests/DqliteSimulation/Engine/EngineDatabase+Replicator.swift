@@ -29,7 +29,7 @@ extension EngineDatabase: Replicator {
         try self.saveCheckpoint(waits: waits) { $0.intent = max($0.intent, index) }
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex) throws(ReplicationFailure) {
+    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
         try self.saveCheckpoint { checkpoint in
             checkpoint.done = max(checkpoint.done, index)
             checkpoint.intent = max(checkpoint.intent, checkpoint.done)

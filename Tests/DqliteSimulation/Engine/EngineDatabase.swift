@@ -83,11 +83,11 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         #if PlantedDefects
             configuration.defects = self.cluster.defect?.ofEngine ?? []
         #endif
-        var position = CheckpointPosition(intent: self.checkpoint.intent, done: self.checkpoint.done)
+        var position = self.checkpoint
         if self.cluster.defect == .opensBeforeIntent { position.intent = position.done }
         let engine = try Engine(
             configuration: configuration, replicator: self,
-            checkpoints: self.checkpoint.intent > .zero ? [DatabaseFiles.database: position] : [:]
+            checkpoints: self.checkpoint.intent > .zero ? [DatabaseKey(DatabaseFiles.database): position] : [:]
         ) { [unowned self] event in
             switch event {
             case .failed: self.hasFailed = true

@@ -256,4 +256,7 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("DeleteDatabaseRequest", Dqlite_DeleteDatabaseRequest.self) {
         UnsafeMutableRawPointer(dqlite__delete_database_request__unpack(nil, $0, $1))
     },
+    OracleMessage("CheckpointedFile", Dqlite_CheckpointedFile.self) {
+        UnsafeMutableRawPointer(dqlite__checkpointed_file__unpack(nil, $0, $1))
+    },
 ]

@@ -173,8 +173,8 @@ struct  Dqlite__OpenRequest
 
 
 /*
- * Prepares a statement. In revision 0, the node rejects SQL text that continues after the first statement. In revision
- * 1, it returns the offset of the remaining text.
+ * Prepares a statement. In revision 0 and in the protobuf encoding, the node rejects SQL text that continues after the
+ * first statement. In revision 1, it returns the offset of the remaining text.
  */
 struct  Dqlite__PrepareRequest
 {
@@ -194,8 +194,7 @@ struct  Dqlite__PrepareRequest
 
 
 /*
- * Runs a prepared statement without returning rows. If the statement is a query that yields rows, the request fails
- * with Failure 1. Rows of PRAGMAs and of statements with a RETURNING clause are discarded.
+ * Runs a prepared statement without returning rows. If the statement yields rows, they are discarded.
  */
 struct  Dqlite__ExecRequest
 {
@@ -667,7 +666,7 @@ struct  Dqlite__StatementResponse
   uint64_t parameter_count;
   /*
    * Byte offset in `sql` at which the text after the first statement begins. If nothing follows, this is the length of
-   * `sql`.
+   * `sql`, as it always is in the protobuf encoding.
    */
   uint64_t tail_offset;
 };

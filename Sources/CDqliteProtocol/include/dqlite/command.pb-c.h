@@ -27,7 +27,7 @@ typedef struct Dqlite__CheckpointCommand Dqlite__CheckpointCommand;
 /* --- messages --- */
 
 /*
- * Announces a database. Old leaders send this command, and nodes ignore it.
+ * Announces a database. Only C dqlite has used this command. A node cannot apply it, and stops.
  */
 struct  Dqlite__OpenCommand
 {
@@ -89,7 +89,8 @@ struct  Dqlite__FramesCommand
 
 
 /*
- * Discards pages of an unfinished transaction. Old leaders send this command, and nodes ignore it.
+ * Discards pages of an unfinished transaction. Only C dqlite has used this command. A node cannot apply it, and
+ * stops.
  */
 struct  Dqlite__UndoCommand
 {
@@ -105,8 +106,8 @@ struct  Dqlite__UndoCommand
 
 
 /*
- * Asks for a checkpoint. Old leaders send this command, and nodes ignore it, because each node schedules its own
- * checkpoints.
+ * Asks for a checkpoint. Only C dqlite has used this command. A node cannot apply it, and stops. Each node schedules its
+ * own checkpoints.
  */
 struct  Dqlite__CheckpointCommand
 {

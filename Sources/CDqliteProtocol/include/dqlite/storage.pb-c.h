@@ -19,6 +19,7 @@ typedef struct Dqlite__SegmentHeader Dqlite__SegmentHeader;
 typedef struct Dqlite__RecordHeader Dqlite__RecordHeader;
 typedef struct Dqlite__EntriesRecord Dqlite__EntriesRecord;
 typedef struct Dqlite__CheckpointRecord Dqlite__CheckpointRecord;
+typedef struct Dqlite__CheckpointedFile Dqlite__CheckpointedFile;
 typedef struct Dqlite__ConfigurationRecord Dqlite__ConfigurationRecord;
 typedef struct Dqlite__CutRecord Dqlite__CutRecord;
 typedef struct Dqlite__TermAndVote Dqlite__TermAndVote;
@@ -197,6 +198,22 @@ struct  Dqlite__CheckpointRecord
 #define DQLITE__CHECKPOINT_RECORD__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__checkpoint_record__descriptor) \
     , (char *)protobuf_c_empty_string, 0, 0 }
+
+
+/*
+ * Follows a CheckpointRecord in the same log record. Older nodes ignore this part, and do not write it.
+ */
+struct  Dqlite__CheckpointedFile
+{
+  ProtobufCMessage base;
+  /*
+   * Whether the database file must exist, because it has content. False if the database is empty or was deleted.
+   */
+  protobuf_c_boolean is_needed;
+};
+#define DQLITE__CHECKPOINTED_FILE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__checkpointed_file__descriptor) \
+    , 0 }
 
 
 /*
@@ -483,6 +500,25 @@ Dqlite__CheckpointRecord *
 void   dqlite__checkpoint_record__free_unpacked
                      (Dqlite__CheckpointRecord *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__CheckpointedFile methods */
+void   dqlite__checkpointed_file__init
+                     (Dqlite__CheckpointedFile         *message);
+size_t dqlite__checkpointed_file__get_packed_size
+                     (const Dqlite__CheckpointedFile   *message);
+size_t dqlite__checkpointed_file__pack
+                     (const Dqlite__CheckpointedFile   *message,
+                      uint8_t             *out);
+size_t dqlite__checkpointed_file__pack_to_buffer
+                     (const Dqlite__CheckpointedFile   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__CheckpointedFile *
+       dqlite__checkpointed_file__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__checkpointed_file__free_unpacked
+                     (Dqlite__CheckpointedFile *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__ConfigurationRecord methods */
 void   dqlite__configuration_record__init
                      (Dqlite__ConfigurationRecord         *message);
@@ -611,6 +647,9 @@ typedef void (*Dqlite__EntriesRecord_Closure)
 typedef void (*Dqlite__CheckpointRecord_Closure)
                  (const Dqlite__CheckpointRecord *message,
                   void *closure_data);
+typedef void (*Dqlite__CheckpointedFile_Closure)
+                 (const Dqlite__CheckpointedFile *message,
+                  void *closure_data);
 typedef void (*Dqlite__ConfigurationRecord_Closure)
                  (const Dqlite__ConfigurationRecord *message,
                   void *closure_data);
@@ -640,6 +679,7 @@ extern const ProtobufCMessageDescriptor dqlite__segment_header__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__record_header__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__entries_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__checkpoint_record__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__checkpointed_file__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__configuration_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cut_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__term_and_vote__descriptor;

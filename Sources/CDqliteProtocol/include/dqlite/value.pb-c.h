@@ -62,7 +62,8 @@ struct  Dqlite__Value
      */
     ProtobufCBinaryData blob;
     /*
-     * SQLite NULL. Always true if set. A value without any field is also NULL.
+     * SQLite NULL. Always true if set. A value without any field is also NULL. A node rejects a parameter that has only
+     * unknown fields with Failure 1005.
      */
     protobuf_c_boolean null;
     /*

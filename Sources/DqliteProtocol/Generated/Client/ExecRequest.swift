@@ -2,8 +2,7 @@
 
 public import DqliteWire
 
-/// Runs a prepared statement without returning rows. If the statement is a query that yields rows, the request fails
-/// with Failure 1. Rows of PRAGMAs and of statements with a RETURNING clause are discarded.
+/// Runs a prepared statement without returning rows. If the statement yields rows, they are discarded.
 public struct ExecRequest: Hashable, Sendable {
     /// ID of the database, from DatabaseResponse.
     public var databaseID: UInt32

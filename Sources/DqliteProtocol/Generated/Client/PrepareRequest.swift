@@ -2,8 +2,8 @@
 
 public import DqliteWire
 
-/// Prepares a statement. In revision 0, the node rejects SQL text that continues after the first statement. In revision
-/// 1, it returns the offset of the remaining text.
+/// Prepares a statement. In revision 0 and in the protobuf encoding, the node rejects SQL text that continues after the
+/// first statement. In revision 1, it returns the offset of the remaining text.
 public struct PrepareRequest: Hashable, Sendable {
     /// ID of the database, from DatabaseResponse.
     public var databaseID: UInt64

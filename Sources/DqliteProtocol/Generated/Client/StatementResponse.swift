@@ -11,7 +11,7 @@ public struct StatementResponse: Hashable, Sendable {
     /// Number of parameters in the statement.
     public var parameterCount: UInt64
     /// Byte offset in `sql` at which the text after the first statement begins. If nothing follows, this is the length
-    /// of `sql`.
+    /// of `sql`, as it always is in the protobuf encoding.
     public var tailOffset: UInt64
 
     @inlinable

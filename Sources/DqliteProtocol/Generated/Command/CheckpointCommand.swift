@@ -2,8 +2,8 @@
 
 public import DqliteWire
 
-/// Asks for a checkpoint. Old leaders send this command, and nodes ignore it, because each node schedules its own
-/// checkpoints.
+/// Asks for a checkpoint. Only C dqlite has used this command. A node cannot apply it, and stops. Each node schedules
+/// its own checkpoints.
 public struct CheckpointCommand: Hashable, Sendable {
     /// Name of the database.
     public var name: String

@@ -2,7 +2,7 @@
 
 public import DqliteWire
 
-/// Announces a database. Old leaders send this command, and nodes ignore it.
+/// Announces a database. Only C dqlite has used this command. A node cannot apply it, and stops.
 public struct OpenCommand: Hashable, Sendable {
     /// Name of the database.
     public var name: String

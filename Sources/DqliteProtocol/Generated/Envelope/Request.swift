@@ -28,11 +28,10 @@ public struct Request: Hashable, Sendable {
         /// Opens a database for the connection or, in the protobuf encoding, for the session. Opening a database does
         /// not create it. The first committed transaction does.
         case open(OpenRequest)
-        /// Prepares a statement. In revision 0, the node rejects SQL text that continues after the first statement. In
-        /// revision 1, it returns the offset of the remaining text.
+        /// Prepares a statement. In revision 0 and in the protobuf encoding, the node rejects SQL text that continues
+        /// after the first statement. In revision 1, it returns the offset of the remaining text.
         case prepare(PrepareRequest)
-        /// Runs a prepared statement without returning rows. If the statement is a query that yields rows, the request
-        /// fails with Failure 1. Rows of PRAGMAs and of statements with a RETURNING clause are discarded.
+        /// Runs a prepared statement without returning rows. If the statement yields rows, they are discarded.
         case exec(ExecRequest)
         /// Runs a prepared statement and returns its rows.
         case query(QueryRequest)

@@ -38,6 +38,9 @@ public struct RequestHeader: Hashable, Sendable {
     public var kind: RequestKind?
     /// The position of the body in the bytes of the envelope.
     public var body = 0..<0
+    /// Whether the field of the body occurs several times in a row. Protobuf merges such fields, but ``body`` is only
+    /// the last of them.
+    public var isBodySplit = false
     /// The number of an unknown field from 15 to 19, or `nil` if there is none. These fields must not be ignored.
     public var unknownCriticalField: UInt32?
 
@@ -63,6 +66,7 @@ public struct RequestHeader: Hashable, Sendable {
             default:
                 if let kind = RequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
+                    self.isBodySplit = self.kind == kind
                     self.kind = kind
                     self.body = (reader.offset - size)..<reader.offset
                 } else {

@@ -17,6 +17,9 @@ public struct ResponseHeader: Hashable, Sendable {
     public var kind: ResponseKind?
     /// The position of the body in the bytes of the envelope.
     public var body = 0..<0
+    /// Whether the field of the body occurs several times in a row. Protobuf merges such fields, but ``body`` is only
+    /// the last of them.
+    public var isBodySplit = false
 
     /// Reads an envelope. As in every protobuf message, the last of several bodies counts, and unknown fields are
     /// skipped.
@@ -30,6 +33,7 @@ public struct ResponseHeader: Hashable, Sendable {
             default:
                 if let kind = ResponseKind(protobufKey: key) {
                     let size = try reader.bytes().count
+                    self.isBodySplit = self.kind == kind
                     self.kind = kind
                     self.body = (reader.offset - size)..<reader.offset
                 } else {

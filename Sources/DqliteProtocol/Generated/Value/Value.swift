@@ -4,7 +4,8 @@ public import DqliteWire
 
 /// A SQLite value. In the dqlite encoding, the number of the field is the type code.
 public enum Value: Hashable, Sendable {
-    /// SQLite NULL. Always true if set. A value without any field is also NULL.
+    /// SQLite NULL. Always true if set. A value without any field is also NULL. A node rejects a parameter that has
+    /// only unknown fields with Failure 1005.
     case null
     /// SQLite INTEGER.
     case integer(Int64)

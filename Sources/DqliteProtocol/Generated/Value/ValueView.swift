@@ -5,7 +5,8 @@ public import DqliteWire
 /// A ``Value`` whose text and bytes point into the memory that it was read from. Do not use it after that memory is
 /// freed. Text is not checked to be valid UTF-8.
 public enum ValueView {
-    /// SQLite NULL. Always true if set. A value without any field is also NULL.
+    /// SQLite NULL. Always true if set. A value without any field is also NULL. A node rejects a parameter that has
+    /// only unknown fields with Failure 1005.
     case null
     /// SQLite INTEGER.
     case integer(Int64)

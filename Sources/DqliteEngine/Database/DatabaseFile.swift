@@ -1,0 +1,70 @@
+internal import CReplicaPager
+internal import DqliteProtocol
+package import DqliteRaft
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#else
+    internal import Darwin
+#endif
+
+/// The size and the header of a database file.
+package struct DatabaseFile: Sendable {
+    private let path: String
+    /// The size in bytes, or `nil` if the file does not exist.
+    private var size: Int?
+    private var header = [UInt8](repeating: 0, count: Int(RP_HEADER_SIZE))
+
+    /// Examines a file without changing it.
+    package init(path: String) throws(EngineError) {
+        self.path = path
+        let descriptor = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
+        if descriptor < 0, errno == ENOENT { return }
+        defer { if descriptor >= 0 { close(descriptor) } }
+        var status = stat()
+        guard descriptor >= 0, fstat(descriptor, &status) == 0,
+            pread(descriptor, &self.header, Int(RP_HEADER_SIZE), 0) >= 0
+        else {
+            throw EngineError(
+                code: FailureCode.cannotOpen, message: "cannot read \(path): \(String(cString: strerror(errno)))")
+        }
+        self.size = Int(status.st_size)
+    }
+
+    package var exists: Bool { self.size != nil }
+
+    /// Whether the file has at least one page, and is not that of an empty or deleted database.
+    package var hasContent: Bool {
+        let size = self.size ?? 0
+        return size > RP_PAGE_SIZE || (size == RP_PAGE_SIZE && !rp_header_is_blank(self.header))
+    }
+
+    /// Throws SQLITE_CORRUPT if the file is missing or shorter than its last checkpoint has left it (rule 42).
+    func check(_ progress: CheckpointProgress) throws(EngineError) {
+        // During a checkpoint, the header and the size of the file can belong to different transactions.
+        let isComplete = progress.done > .zero && progress.intent == progress.done
+        guard progress.needsFile || (isComplete && self.exists) else { return }
+        guard let size = self.size else { throw self.damage("is missing, although its database was not deleted") }
+        let needed = max(1, isComplete ? Int(rp_header_pages(self.header)) : 0) * Int(RP_PAGE_SIZE)
+        if size < needed { throw self.damage("has \(size) bytes, but its database has at least \(needed)") }
+    }
+
+    private func damage(_ text: String) -> EngineError {
+        EngineError(code: FailureCode.corrupt, message: "the file \(self.path) \(text)")
+    }
+}
+
+extension Entry {
+    /// The database that this entry changes, and whether it is empty afterwards, as after its deletion. `nil` if the
+    /// entry changes no database.
+    package var change: (database: DatabaseKey, leavesBlank: Bool)? {
+        guard self.kind == .command else { return nil }
+        return self.data.withUnsafeBytes { bytes in
+            guard let frames = try? FramesView(bytes) else { return nil }
+            let header = frames.pages.first { $0.number == 1 }?.bytes.assumingMemoryBound(to: UInt8.self)
+            return (DatabaseKey(frames.database), header.map(rp_header_is_blank) ?? false)
+        }
+    }
+}

@@ -1,0 +1,28 @@
+import DqliteEngine
+import DqliteLog
+import DqliteProtocol
+
+extension DqliteNodeError {
+    /// Returns the error for a file that is damaged or missing. The data directory may contain the only copy of some
+    /// data, so the advice never destroys it.
+    static func damage(_ code: Code, _ problem: String) -> DqliteNodeError {
+        DqliteNodeError(
+            code,
+            "\(problem); delete nothing: if the other nodes of a cluster are running, move the whole data directory "
+                + "aside, and start this node with --members or --join; otherwise, see \"A file is damaged\" in "
+                + "docs/operations.md")
+    }
+
+    /// Wraps an error of the log, the engine, or a snapshot, and adds advice if it reports damage.
+    init(_ code: Code, _ context: String, _ error: any Error) {
+        switch error {
+        case let error as DqliteNodeError: self = error
+        case let error as EngineError where error.code == FailureCode.corrupt:
+            self = .damage(code, "\(context): \(error.message)")
+        case let error as EngineError: self.init(code, "\(context): \(error.message)")
+        case LogError.damaged: self = .damage(code, "\(context): \(error)")
+        case let error as SnapshotError where error.code == .damaged: self = .damage(code, "\(context): \(error)")
+        default: self.init(code, "\(context): \(error)")
+        }
+    }
+}
