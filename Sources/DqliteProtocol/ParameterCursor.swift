@@ -38,9 +38,10 @@ public struct ParameterCursor {
     /// Throws if the request contains bytes that belong to no parameter.
     ///
     /// In the dqlite encoding, text ends at the first NUL. If a client sends text with a NUL, the rest of this text
-    /// would otherwise become the next parameter.
+    /// would otherwise become the next parameter. In the protobuf encoding, a kind of value that this version does not
+    /// know would otherwise become NULL.
     public func checkBytes() throws(WireError) {
-        guard self.key == 0 else { return }
+        guard self.key == 0 else { return try self.checkKinds() }
         var cursor = self
         var remaining = cursor.words.remaining
         while let value = try cursor.next() {
@@ -54,6 +55,26 @@ public struct ParameterCursor {
             }
         }
         guard cursor.words.isAtEnd else { throw cursor.words.error(.surplusBytes) }
+    }
+
+    private func checkKinds() throws(WireError) {
+        guard self.count > 0 else { return }
+        var fields = self.fields
+        while let key = try fields.nextKey() {
+            guard key == self.key else {
+                try fields.skip(key)
+                continue
+            }
+            var value = try fields.nested("Value")
+            var keys = value
+            guard case .null = try ValueView(protobuf: &value) else { continue }
+            var (isNull, isEmpty) = (false, true)
+            while let key = try keys.nextKey() {
+                (isNull, isEmpty) = (isNull || key == Value.ProtobufKey.null, false)
+                try keys.skip(key)
+            }
+            guard isNull || isEmpty else { throw keys.error(.invalidValue) }
+        }
     }
 
     /// Returns the next parameter, or `nil` after the last one.

@@ -1,6 +1,7 @@
 import DqliteFraming
 import DqliteNode
 import DqliteProtocol
+import DqliteWire
 import NIOCore
 import Testing
 
@@ -39,6 +40,33 @@ struct ProtobufEncodingTests {
     private func failure(_ body: Response.Body?) throws -> FailureResponse {
         guard case .failure(let failure) = body else { throw Unexpected() }
         return failure
+    }
+
+    /// Sends an envelope with a request ID and one `exec_sql` field for each part.
+    private func exec(parts: [[UInt8]], on connection: TestConnection) async throws -> Response.Body? {
+        // The key of this field has two bytes.
+        let key = Request.ProtobufKey.execSQL
+        let fields = parts.flatMap { [UInt8(key & 0x7f) | 0x80, UInt8(key >> 7), UInt8($0.count)] + $0 }
+        let envelope = [UInt8(Request.ProtobufKey.requestID), 9] + fields
+        try await connection.send(ByteBuffer(bytes: [UInt8(envelope.count)] + envelope))
+        return try await connection.response().body
+    }
+
+    @Test func partsOfBodyAreMergedAndUnknownValuesRejected() async throws {
+        try await withNode { node in
+            try await self.opened(node) { connection in
+                _ = try await connection.call(self.exec(2, "CREATE TABLE t (x)"))
+                let sql = ExecSQLRequest(sql: "INSERT INTO t VALUES (?)").protobufBytes()
+                let parameter = ExecSQLRequest(parameters: [.integer(7)]).protobufBytes()
+                _ = try await self.exec(parts: [sql, parameter], on: connection)
+                // A value with only field 12.
+                let unknown = try await self.exec(parts: [sql + [parameter[0], 2, 12 << 3, 1]], on: connection)
+                #expect(try self.failure(unknown).code == 1005)
+                _ = try await self.exec(parts: [sql + [parameter[0], 0]], on: connection)
+                try await connection.send(self.query(3, "SELECT x FROM t"))
+                #expect(try await self.values(connection, of: 3) == [.integer(7), .null])
+            }
+        }
     }
 
     @Test func statelessRequestsRunInAutocommitMode() async throws {

@@ -14,8 +14,30 @@ struct RequestEnvelope: Sendable {
             var reader = ProtobufReader(bytes, message: Request.messageName)
             return try RequestHeader(protobuf: &reader)
         }
+        if self.header.isBodySplit {
+            self.body = try Self.mergedBody(of: envelope)
+            return
+        }
         let body = self.header.body
         self.body = envelope.getSlice(at: envelope.readerIndex + body.lowerBound, length: body.count)!
+    }
+
+    /// Concatenates the parts of a body, which merges them. A body of another kind discards the earlier parts.
+    private static func mergedBody(of envelope: ByteBuffer) throws(WireError) -> ByteBuffer {
+        try envelope.withReadableMemory { bytes throws(WireError) in
+            var reader = ProtobufReader(bytes, message: Request.messageName)
+            var (body, last) = (ByteBuffer(), UInt32(0))
+            while let key = try reader.nextKey() {
+                guard RequestKind(protobufKey: key) != nil else {
+                    try reader.skip(key)
+                    continue
+                }
+                if key != last { body.clear() }
+                body.writeBytes(try reader.bytes())
+                last = key
+            }
+            return body
+        }
     }
 
     var requestID: UInt64 { self.header.requestID }
