@@ -19,6 +19,7 @@ struct EngineRestrictionTests {
             ("PRAGMA max_page_count = 7", "PRAGMA max_page_count cannot be set"),
             ("PRAGMA schema_version = 7", "PRAGMA schema_version cannot be set"),
             ("PRAGMA temp_store_directory = '/tmp'", "PRAGMA temp_store_directory is not allowed"),
+            ("PRAGMA delete_database", "PRAGMA delete_database is not allowed"),
             ("PRAGMA hard_heap_limit = 1", "PRAGMA hard_heap_limit is not allowed"),
             ("PRAGMA cache_size = 1000000000", "PRAGMA cache_size cannot be set"),
             ("PRAGMA cache_size = many", "PRAGMA cache_size takes"),

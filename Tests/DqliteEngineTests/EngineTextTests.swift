@@ -78,17 +78,10 @@ struct EngineTextTests {
     @Test("SQLite versions that are too old or not thread-safe are rejected")
     func sqliteVersions() {
         #expect(throws: Never.self) { try SQLiteVersion.check() }
-        for (compiled, running, isThreadSafe) in [
-            (3_040_000, 3_039_004, true), (3_050_000, 3_040_001, true), (3_040_001, 3_040_001, false),
-        ]
-            as [(Int32, Int32, Bool)]
-        {
-            #expect(throws: EngineError.self) {
-                try SQLiteVersion.check(compiled: compiled, running: running, isThreadSafe: isThreadSafe)
-            }
-        }
+        #expect(throws: Never.self) { try SQLiteVersion.check(running: 3_040_000, isThreadSafe: true) }
+        #expect(throws: EngineError.self) { try SQLiteVersion.check(running: 3_040_001, isThreadSafe: false) }
         let error = #expect(throws: EngineError.self) {
-            try SQLiteVersion.check(compiled: 3_040_000, running: 3_039_004, isThreadSafe: true)
+            try SQLiteVersion.check(running: 3_039_004, isThreadSafe: true)
         }
         #expect(error?.message == "SQLite 3.39.4 is too old; use 3.40.0 or newer")
     }

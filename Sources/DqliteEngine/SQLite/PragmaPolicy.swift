@@ -115,6 +115,8 @@ enum PragmaPolicy {
             ("direct changes to the schema can destroy the database", true)
         case "temp_store_directory", "data_store_directory", "soft_heap_limit", "hard_heap_limit":
             ("it would change the whole process", false)
+        case "delete_database":
+            ("only C dqlite has it; use DqliteConnection.deleteDatabase, or send a DeleteDatabaseRequest", false)
         default: nil
         }
     }

@@ -8,19 +8,13 @@ enum SQLiteVersion {
     static let minimum: Int32 = 3_040_000
 
     static func check() throws(EngineError) {
-        try self.check(
-            compiled: SQLITE_VERSION_NUMBER, running: sqlite3_libversion_number(),
-            isThreadSafe: sqlite3_threadsafe() != 0)
+        try self.check(running: sqlite3_libversion_number(), isThreadSafe: sqlite3_threadsafe() != 0)
     }
 
-    static func check(compiled: Int32, running: Int32, isThreadSafe: Bool) throws(EngineError) {
+    /// The version of the header does not matter, because the engine calls no function that is newer than ``minimum``.
+    static func check(running: Int32, isThreadSafe: Bool) throws(EngineError) {
         if running < self.minimum {
             throw self.rejection("SQLite \(self.text(running)) is too old; use \(self.text(self.minimum)) or newer")
-        }
-        if running < compiled {
-            throw self.rejection(
-                "SQLite \(self.text(running)) is older than \(self.text(compiled)), which this program was compiled for"
-            )
         }
         if !isThreadSafe { throw self.rejection("SQLite \(self.text(running)) was built without thread support") }
     }
