@@ -91,7 +91,7 @@ struct ReservedPort {
     let number: Int
 
     init() throws {
-        #if os(Linux)
+        #if canImport(Glibc)
             let kind = CInt(SOCK_STREAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
         #else
             let kind = SOCK_STREAM

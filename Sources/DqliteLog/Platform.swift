@@ -31,11 +31,18 @@ func platformAllocate(_ descriptor: CInt, size: Int) -> CInt {
         }
         return 0
     #else
-        // If the file system does not support allocation, glibc's `posix_fallocate` writes to the file instead.
-        while true {
-            let code = posix_fallocate(descriptor, 0, off_t(size))
-            if code != EINTR { return code }
+        var code = EINTR
+        while code == EINTR { code = posix_fallocate(descriptor, 0, off_t(size)) }
+        guard code == EOPNOTSUPP else { return code }
+        // If the file system does not support allocation, glibc writes to the file instead, but musl does not.
+        let zeros = [UInt8](repeating: 0, count: 1 << 16)
+        var offset = 0
+        while offset < size {
+            let count = pwrite(descriptor, zeros, min(zeros.count, size - offset), off_t(offset))
+            guard count >= 0 || errno == EINTR else { return errno }
+            offset += max(0, count)
         }
+        return 0
     #endif
 }
 

@@ -8,6 +8,12 @@ import Foundation
     public import Darwin
 #endif
 
+#if canImport(Darwin)
+    public typealias SpawnFileActions = posix_spawn_file_actions_t?
+#else
+    public typealias SpawnFileActions = posix_spawn_file_actions_t
+#endif
+
 /// The system could not start a program.
 public struct SpawnError: Error, CustomStringConvertible {
     public var executable: String
@@ -21,14 +27,17 @@ public struct SpawnError: Error, CustomStringConvertible {
 /// - Parameter openFiles: Sets up the program's file descriptors.
 /// - Returns: The process ID.
 public func spawnProcess(
-    _ executable: String, _ arguments: [String], openFiles: (inout posix_spawn_file_actions_t) -> Void
+    _ executable: String, _ arguments: [String], openFiles: (inout SpawnFileActions) -> Void
 ) throws(SpawnError) -> pid_t {
-    var actions = posix_spawn_file_actions_t()
+    #if canImport(Darwin)
+        var (actions, attributes): (SpawnFileActions, posix_spawnattr_t?) = (nil, nil)
+    #else
+        var (actions, attributes) = (SpawnFileActions(), posix_spawnattr_t())
+    #endif
     posix_spawn_file_actions_init(&actions)
     defer { posix_spawn_file_actions_destroy(&actions) }
     openFiles(&actions)
     // Reset ignored and blocked signals, which a child process would inherit.
-    var attributes = posix_spawnattr_t()
     posix_spawnattr_init(&attributes)
     defer { posix_spawnattr_destroy(&attributes) }
     var signals = sigset_t()
