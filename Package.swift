@@ -51,6 +51,15 @@ let package = Package(
         // Types that the client and the node share.
         .target(name: "DqliteMembership", swiftSettings: settings),
 
+        // Host names and outgoing connections.
+        .target(
+            name: "DqliteTransport",
+            dependencies: [
+                "DqliteThreads", .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+            ],
+            swiftSettings: settings),
+
         // Raft and its log.
         .target(name: "DqliteRaft", swiftSettings: settings),
         .target(name: "DqliteThreads", swiftSettings: settings),
@@ -76,7 +85,7 @@ let package = Package(
             name: "DqliteNode",
             dependencies: [
                 "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
-                "DqliteThreads", "DqliteWire", .product(name: "Logging", package: "swift-log"),
+                "DqliteThreads", "DqliteTransport", "DqliteWire", .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -122,7 +131,7 @@ let package = Package(
         .target(
             name: "DqliteClient",
             dependencies: [
-                "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteWire",
+                "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteWire",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -347,8 +356,8 @@ let package = Package(
             name: "DqliteNodeTests",
             dependencies: [
                 "CReplicaPager", "CSQLite", "DqliteClient", "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteNode",
-                "DqliteProtocol", "DqliteRaft", "DqliteTesting", "DqliteThreads", "DqliteWire", "LogSimulation",
-                "NodeProcess", "TestSupport",
+                "DqliteProtocol", "DqliteRaft", "DqliteTesting", "DqliteThreads", "DqliteTransport", "DqliteWire",
+                "LogSimulation", "NodeProcess", "TestSupport",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),

@@ -11,16 +11,19 @@ import Testing
         "DqliteMembership": [],
         "DqliteRaft": [],
         "DqliteThreads": [],
+        "DqliteTransport": ["DqliteThreads", "NIOCore", "NIOPosix"],
         "DqliteLog": ["DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
         "DqliteEngine": [
             "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire",
         ],
         "DqliteNode": [
             "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
-            "DqliteThreads", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOPosix", "ServiceLifecycle",
+            "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOPosix",
+            "ServiceLifecycle",
         ],
         "DqliteClient": [
-            "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteWire", "Foundation", "FoundationEssentials",
+            "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteWire", "Foundation",
+            "FoundationEssentials",
             "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
         ],
         "Dqlite": [

@@ -1,3 +1,4 @@
+import DqliteTransport
 import Logging
 import NIOCore
 public import ServiceLifecycle
@@ -106,6 +107,12 @@ extension DqliteClient: Service {
         }
         var wasBusy = false
         while !Task.isCancelled {
+            // The next search needs these addresses, and DNS may have failed together with the leader.
+            for host in self.board.addresses(seeds: []).prefix(LeaderSearch<ConnectionLink>.maximumAddresses)
+                .compactMap(\.host)
+            {
+                HostResolver.shared.remember(host)
+            }
             let isLost = await self.board.waitForLoss(of: leader, atMost: self.configuration.livenessTimeout)
             if isLost { return }
             let isBusy = leader.isBusy

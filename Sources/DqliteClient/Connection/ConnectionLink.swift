@@ -1,5 +1,6 @@
 import DqliteFraming
 import DqliteProtocol
+import DqliteTransport
 import Logging
 import NIOCore
 import NIOPosix
@@ -104,20 +105,22 @@ extension ConnectionLink {
         eventLoopGroup: any EventLoopGroup, logger: Logger
     ) async throws(DqliteError) -> ConnectionLink {
         if let problem = configuration.problem { throw DqliteError(.invalidConfiguration, message: problem) }
-        let bootstrap = ClientBootstrap(group: eventLoopGroup)
-            .connectTimeout(TimeAmount(configuration.connectTimeout))
-            .channelOption(.autoRead, value: false)
-            .channelInitializer { channel in
+        let timeout = TimeAmount(configuration.connectTimeout)
+        @Sendable func configure(_ bootstrap: ClientBootstrap) -> ClientBootstrap {
+            bootstrap.channelOption(.autoRead, value: false).channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let handler = try ConnectionHandler(configuration: configuration, logger: logger)
                     try channel.pipeline.syncOperations.addHandler(handler)
                 }
             }
+        }
         let connected =
             switch address.base {
             case .hostname(let host, let port):
-                bootstrap.channelOption(.tcpOption(.tcp_nodelay), value: 1).connect(host: host, port: port)
-            case .unixDomainSocket(let path): bootstrap.connect(unixDomainSocketPath: path)
+                connectByTCP(host: host, port: port, timeout: timeout, on: eventLoopGroup.next(), configure: configure)
+            case .unixDomainSocket(let path):
+                configure(ClientBootstrap(group: eventLoopGroup)).connectTimeout(timeout)
+                    .connect(unixDomainSocketPath: path)
             }
         let future = connected.flatMapThrowing { channel in
             try ConnectionLink(channel: channel, encoding: configuration.encoding.wire)

@@ -212,7 +212,7 @@ final class RaftDriver: Replicator {
         for done in actions.done { done() }
         for node in actions.snapshotsNeeded { self.delegate.snapshotNeeded(node) }
         for stream in actions.droppedStreams { self.delegate.streamDropped(stream) }
-        for notice in actions.notices { self.logger.log(notice) }
+        for notice in actions.notices { self.logger.log(notice, self.transport) }
         if let failure = actions.failure { self.delegate.failed(failure) }
         if actions.hasTicked { self.freshness.tick(applied: self.applier.applied, leader: self.leaderToAsk) }
     }
@@ -351,20 +351,20 @@ extension RaftCore.Event {
 }
 
 extension Logger {
-    fileprivate func log(_ notice: RaftCore.Notice) {
+    fileprivate func log(_ notice: RaftCore.Notice, _ transport: any RaftTransport) {
         switch notice {
         case .noMajority(let missing):
             self.error(
                 """
-                The cluster has no leader, because too many voters are missing; start the silent nodes, or run \
-                "dqlite recover" if their data is lost forever
-                """, metadata: missing.metadata)
+                The cluster has no leader, because too many voters are missing; start the silent nodes, or repair \
+                the connections to them; run "dqlite recover" only if their data is lost forever
+                """, metadata: missing.metadata(transport))
         case .cannotCommit(let missing):
             self.error(
                 """
                 This leader serves no clients, because too few voters have stored its first entry; start the silent \
                 nodes, and check the disks of those without the entry
-                """, metadata: missing.metadata)
+                """, metadata: missing.metadata(transport))
         case .commitTimedOut(let index):
             self.error(
                 "Stepping down because a write was not committed in time", metadata: ["dqlite.index": "\(index)"])
@@ -380,9 +380,10 @@ extension Logger {
 }
 
 extension MissingVoters {
-    fileprivate var metadata: Logger.Metadata {
+    fileprivate func metadata(_ transport: any RaftTransport) -> Logger.Metadata {
         let silent = self.silent.map { server, duration in
             "node \(server.id) at \(server.address) for \(duration.components.seconds) s"
+                + (transport.failure(of: server.id).map { " (\($0))" } ?? "")
         }
         func names(_ servers: [Configuration.Server]) -> [String] { servers.map { "node \($0.id) at \($0.address)" } }
         let lists = [

@@ -8,6 +8,12 @@ package protocol RaftTransport: Sendable {
     func update(_ configuration: Configuration)
     /// Sends a read-index request to the leader, or its result to a follower.
     func send(_ message: ReadIndexMessage, to node: NodeID)
+    /// Returns why the last attempt to connect to a node failed, or `nil` if it did not fail.
+    func failure(of node: NodeID) -> String?
+}
+
+extension RaftTransport {
+    package func failure(of node: NodeID) -> String? { nil }
 }
 
 /// A follower's request for a read index, or the leader's response.

@@ -2,6 +2,7 @@ import DqliteEngine
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
+import DqliteTransport
 import Logging
 import NIOCore
 import Synchronization
@@ -285,6 +286,10 @@ extension Member {
     func keepAddresses(seeds: Joining.Seeds) async throws {
         while true {
             let view = self.driver.view
+            // Followers connect to each other only for an election, and DNS may have failed together with the leader.
+            for server in view.configuration.servers where self.configuration.dial == nil {
+                if let host = DqliteAddress(server.address)?.host { HostResolver.shared.remember(host) }
+            }
             for change in self.transport.keepAddresses(in: view.configuration, isLeader: view.role == .leader) {
                 // A change that fails is proposed again later.
                 self.driver.change(.member(change)) { _ in }

@@ -1,5 +1,6 @@
 import DqliteFraming
 import DqliteProtocol
+import DqliteTransport
 import NIOCore
 import NIOPosix
 
@@ -8,13 +9,11 @@ let dialByTCP: DqliteNodeConfiguration.Dial = { address, eventLoop in
     guard case .hostname(let host, let port)? = DqliteAddress(address)?.base else {
         return eventLoop.makeFailedFuture(ControlClientError.address(address))
     }
-    let bootstrap = ClientBootstrap(group: eventLoop)
-        .connectTimeout(.seconds(2))
-        .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-        .channelOption(.writeBufferWaterMark, value: .init(low: 256 << 10, high: 1 << 20))
-    return (ConnectionLoss.keepAlive + ConnectionLoss.unacknowledged)
-        .reduce(bootstrap) { $0.channelOption($1.0, value: $1.1) }
-        .connect(host: host, port: port)
+    return connectByTCP(host: host, port: port, timeout: .seconds(2), on: eventLoop) { bootstrap in
+        (ConnectionLoss.keepAlive + ConnectionLoss.unacknowledged)
+            .reduce(bootstrap) { $0.channelOption($1.0, value: $1.1) }
+            .channelOption(.writeBufferWaterMark, value: .init(low: 256 << 10, high: 1 << 20))
+    }
 }
 
 enum ControlClientError: Error, CustomStringConvertible {

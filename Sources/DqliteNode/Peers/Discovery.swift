@@ -1,4 +1,6 @@
 import DqliteRaft
+import DqliteTransport
+import NIOCore
 
 #if canImport(Glibc)
     import Glibc
@@ -80,25 +82,8 @@ struct Discovery: Sendable {
         }
     }
 
-    /// Asks the system's resolver.
+    /// Asks the system's resolver. Remembered addresses would not be recent enough to form a cluster.
     static func resolve(_ host: String) -> [String] {
-        var hints = addrinfo()
-        #if canImport(Glibc)
-            hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        #else
-            hints.ai_socktype = SOCK_STREAM
-        #endif
-        var first: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, &hints, &first) == 0 else { return [] }
-        defer { freeaddrinfo(first) }
-        return sequence(first: first) { $0?.pointee.ai_next }.prefix { $0 != nil }.compactMap { entry in
-            withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(NI_MAXHOST)) { text in
-                guard let entry = entry?.pointee, let start = text.baseAddress,
-                    getnameinfo(
-                        entry.ai_addr, entry.ai_addrlen, start, socklen_t(text.count), nil, 0, NI_NUMERICHOST) == 0
-                else { return nil }
-                return String(cString: start)
-            }
-        }
+        (try? HostResolver.systemLookup(host))?.compactMap(\.ipAddress) ?? []
     }
 }

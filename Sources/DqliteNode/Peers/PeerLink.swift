@@ -4,6 +4,7 @@ import DqliteProtocol
 import DqliteRaft
 import Logging
 import NIOCore
+import Synchronization
 
 /// The connection on which this node sends messages to another node. It opens when there is a message to send,
 /// including after a failure.
@@ -51,6 +52,7 @@ final class PeerLink: @unchecked Sendable {
     private var pause = PeerLink.firstPause
     private var isStopped = false
     private var failures = 0
+    private let lastFailure = Mutex<String?>(nil)
     /// The number of frames that were passed to `write(_:)` since the connection was last writable.
     private var surplus = 0
 
@@ -69,6 +71,9 @@ final class PeerLink: @unchecked Sendable {
     }
 
     // MARK: From any thread
+
+    /// Why the last attempt to connect failed, or `nil` if it did not fail.
+    var failure: String? { self.lastFailure.withLock { $0 } }
 
     func send(_ messages: [DqliteRaft.Message]) { self.eventLoop.execute { self.write(messages) } }
 
@@ -221,6 +226,7 @@ final class PeerLink: @unchecked Sendable {
         self.state = .open(channel)
         self.pause = Self.firstPause
         self.failures = 0
+        self.lastFailure.withLock { $0 = nil }
         self.reached(self.id, self.address)
         channel.closeFuture.hop(to: self.eventLoop).whenComplete { _ in self.closed(channel) }
         self.logger.debug("Connected to another node", metadata: ["dqlite.peer": "\(self.id)"])
@@ -238,6 +244,7 @@ final class PeerLink: @unchecked Sendable {
     private func failed(_ error: any Error) {
         self.waiting = []
         self.failures += 1
+        self.lastFailure.withLock { $0 = "\(error)" }
         if self.failures == 1 || self.failures % 64 == 0 {
             self.logger.info(
                 "Cannot connect to another node",

@@ -152,6 +152,8 @@ package final class PeerTransport: RaftTransport {
         }
     }
 
+    package func failure(of node: NodeID) -> String? { self.state.withLock { $0.links[node] }?.failure }
+
     package func stop() {
         let links = self.state.withLock { state in
             defer { state.links = [:] }
