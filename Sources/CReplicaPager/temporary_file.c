@@ -183,6 +183,6 @@ int rp_temporary_file_open(rp_vfs *vfs, const char *name, sqlite3_file *base, in
         sqlite3_free(path);
         return rc;
     }
-    *file = (temporary_file){.base = {&methods}, .quota = rp_quota_retain(quota), .size = 0, .path = path, .real = real};
+    *file = (temporary_file){.base = {&methods}, .quota = rp_quota_retain(quota), .path = path, .real = real};
     return SQLITE_OK;
 }

@@ -12,7 +12,7 @@
 #ifdef RWF_NOWAIT
 #include <sys/syscall.h>
 
-// What preadv2 does on this thread: 0 to read, -1 to return no bytes as Linux 5.9 can, or an error number.
+// The behavior of preadv2 on this thread: 0 to read, -1 to return no bytes as Linux 5.9 can, or an error number.
 static _Thread_local int fault;
 static _Thread_local int faults;
 

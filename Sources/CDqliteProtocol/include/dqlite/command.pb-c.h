@@ -106,8 +106,8 @@ struct  Dqlite__UndoCommand
 
 
 /*
- * Asks for a checkpoint. Only C dqlite has used this command. A node cannot apply it, and stops. Each node schedules its
- * own checkpoints.
+ * Asks for a checkpoint. Only C dqlite has used this command. A node cannot apply it, and stops. Each node schedules
+ * its own checkpoints.
  */
 struct  Dqlite__CheckpointCommand
 {
