@@ -202,7 +202,9 @@ let package = Package(
         .executableTarget(
             name: "QueryGenerator", dependencies: ["QueryGeneration"], path: "Generator/QueryGenerator",
             swiftSettings: settings),
-        .plugin(name: "DqliteQueriesPlugin", capability: .buildTool(), dependencies: ["QueryGenerator"]),
+        .plugin(
+            name: "DqliteQueriesPlugin", capability: .buildTool(), dependencies: ["QueryGenerator"],
+            path: "Generator/DqliteQueriesPlugin"),
 
         // Test programs that run nodes in separate processes.
         .target(name: "NodeProcess", path: "Tests/NodeProcess", swiftSettings: settings),
@@ -258,7 +260,8 @@ let package = Package(
         .testTarget(name: "DqliteWireTests", dependencies: ["DqliteWire"], swiftSettings: settings),
         // Fuzzing targets for libFuzzer (see scripts/fuzz), which the tests also run.
         .target(
-            name: "DqliteFuzzing", dependencies: ["DqliteProtocol", "DqliteRaft", "DqliteWire"], path: "Fuzz/Targets",
+            name: "DqliteFuzzing", dependencies: ["DqliteProtocol", "DqliteRaft", "DqliteWire"],
+            path: "Tests/Fuzz/Targets",
             swiftSettings: settings),
         // The messages in two other protobuf implementations, for comparison in tests and benchmarks.
         .target(

@@ -3,7 +3,7 @@ import Testing
 
 /// Checks rules that the compiler does not enforce.
 @Suite struct SourceRulesTests {
-    static let folders = ["Sources", "Generator", "Tests", "Examples", "Benchmarks", "Fuzz"]
+    static let folders = ["Sources", "Generator", "Tests", "Examples", "Benchmarks"]
 
     static func handwrittenFiles() throws -> [String] {
         try Self.folders.flatMap { try Repository.swiftFiles(under: $0) }
@@ -44,7 +44,7 @@ import Testing
 
     /// `URL.path()` percent-encodes spaces and non-ASCII letters, so its result is not always the path of the file.
     @Test func pluginsDoNotEncodePaths() throws {
-        let plugins = try Repository.swiftFiles(under: "Plugins")
+        let plugins = try Repository.swiftFiles(under: "Generator/DqliteQueriesPlugin")
         #expect(!plugins.isEmpty)
         for file in plugins { #expect(!(try Repository.text(of: file).contains(".path()")), "\(file) encodes a path") }
     }
