@@ -25,13 +25,15 @@ test: ## Build everything and run all tests
 	@scripts/install-dependencies sqlite protobuf $(if $(filter Linux,$(shell uname)),c-dqlite)
 	@scripts/test
 
-test-long: ## Run simulations, torture and crash tests, fuzzing, and benchmarks (MINUTES=60)
-	@scripts/install-dependencies sqlite protobuf c-dqlite
-	@scripts/test-long $(or $(MINUTES),60)
+test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=30)
+	@scripts/install-dependencies sqlite protobuf python c-dqlite
+	@scripts/test-long $(or $(MINUTES),30)
 
-lint: ## Check formatting and prose
+lint: ## Check formatting and prose, and run the linters for other languages
+	@scripts/install-dependencies sqlite lint pip
 	@swift format lint --strict --recursive --parallel $$(scripts/swift-sources)
 	@scripts/lint-prose
+	@scripts/lint-other-languages
 
 format: ## Format the Swift code
 	@swift format --in-place --recursive --parallel $$(scripts/swift-sources)
@@ -62,7 +64,7 @@ crash-test: ## Repeatedly kill a node under load, and check its data (KILLS=200)
 	@scripts/crash-test --kills $(or $(KILLS),200)
 
 compare-queries: ## Compare inferred types with the results of random statements (SECONDS=60)
-	@scripts/install-dependencies sqlite
+	@scripts/install-dependencies sqlite pip
 	@scripts/compare-queries --seconds $(or $(SECONDS),60)
 
 fuzz: ## Feed random bytes to the decoders (SECONDS_PER_TARGET=60)
