@@ -8,7 +8,8 @@ public import DqliteNode
 
 /// The configuration of a ``DqliteDatabase``: where its node keeps data, and which other nodes have a copy.
 ///
-/// ``environment()`` and ``file(_:)`` read these settings:
+/// ``environment()`` and ``file(_:)`` read the same variables as `dqlite node`. `docs/settings.md` lists all of
+/// them. The main ones are:
 /// - `DQLITE_DATA`: The directory for the node's data. The default is `data`.
 /// - `DQLITE_MEMBERS`: The addresses of all nodes, as `HOST:PORT,HOST:PORT…`. The list must be the same on all nodes.
 ///   Without it, the node runs alone.
@@ -22,6 +23,8 @@ public struct DqliteConfiguration: Sendable {
     public var node: DqliteNodeConfiguration
     /// The time limit for a call, including all retries. ``DqliteCallOptions`` can override it for a single call.
     public var callTimeout: Duration = .seconds(5)
+    /// The result of reading the variables, or `nil` if the program created the configuration.
+    var settings: NodeSettings?
     /// The reason why the configuration could not be read, or `nil`.
     var problem: String?
 
@@ -45,85 +48,25 @@ public struct DqliteConfiguration: Sendable {
 
     /// Returns the configuration that the environment variables of the process describe. See ``DqliteConfiguration``.
     ///
-    /// If a variable is invalid, ``DqliteDatabase/run()`` fails and says why.
+    /// If a variable is invalid, ``DqliteDatabase/run()`` fails and says why. It logs a warning for an unknown variable
+    /// whose name starts with `DQLITE_`.
     public static func environment() -> DqliteConfiguration { Self(variables: ProcessInfo.processInfo.environment) }
 
-    /// Returns the configuration in a file, which has lines of the form `DQLITE_DATA=/var/lib/bookmarks`. Lines that
-    /// start with `#` are comments. See ``DqliteConfiguration`` for the variables.
+    /// Returns the configuration in a file, which has lines of the form `DQLITE_DATA=/var/lib/bookmarks`. Values can
+    /// have quotes, and `#` starts a comment. See ``DqliteConfiguration`` for the variables.
     ///
     /// If the file is invalid, ``DqliteDatabase/run()`` fails and says why.
-    public static func file(_ path: String) -> DqliteConfiguration {
-        var configuration = DqliteConfiguration()
-        guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
-            configuration.problem = "cannot read \(path)"
-            return configuration
-        }
-        var variables: [String: String] = [:]
-        for line in text.split(whereSeparator: \.isNewline) {
-            let line = line.trimmingWhitespace()
-            if line.isEmpty || line.hasPrefix("#") { continue }
-            guard let equals = line.firstIndex(of: "="), line.hasPrefix("DQLITE_") else {
-                configuration.problem = "\(path) contains the line \"\(line)\"; use DQLITE_NAME=VALUE"
-                return configuration
-            }
-            variables[String(line[..<equals].trimmingWhitespace())] =
-                String(line[line.index(after: equals)...].trimmingWhitespace())
-        }
-        return Self(variables: variables)
-    }
+    public static func file(_ path: String) -> DqliteConfiguration { Self(variables: [:], file: path) }
 
-    init(variables: [String: String]) {
-        self.init(dataDirectory: variables["DQLITE_DATA"] ?? "data")
-        let known = [
-            "DQLITE_DATA", "DQLITE_MEMBERS", "DQLITE_MEMBER_COUNT", "DQLITE_ADDRESS", "DQLITE_SECRET",
-            "DQLITE_INSECURE",
-        ]
-        // Kubernetes sets variables with these prefixes if there is a service named `dqlite`.
-        let ignored = ["DQLITE_PORT", "DQLITE_SERVICE_"]
-        let unknown = variables.keys.sorted().first { name in
-            name.hasPrefix("DQLITE_") && !known.contains(name) && !ignored.contains { name.hasPrefix($0) }
+    init(variables: [String: String], file: String? = nil) {
+        self.init()
+        do {
+            let settings = try NodeSettings(self.node).reading(variables: variables, file: file)
+            self.node = settings.node
+            self.callTimeout = settings.callTimeout
+            self.settings = settings
+        } catch {
+            self.problem = "\(error)"
         }
-        if let unknown {
-            self.problem = "\(unknown) is not a known setting; use \(known.joined(separator: ", "))"
-        }
-        if let text = variables["DQLITE_ADDRESS"] {
-            if let address = DqliteAddress(text) {
-                self.node.address = address
-            } else {
-                self.problem = "DQLITE_ADDRESS is \"\(text)\", but must have the form HOST:PORT"
-            }
-        }
-        if let text = variables["DQLITE_MEMBERS"] {
-            let parts = text.split(separator: ",").map { String($0.trimmingWhitespace()) }
-            let members = parts.compactMap { DqliteAddress($0) }
-            self.node.start = .members(members)
-            if members.isEmpty || members.count < parts.count {
-                self.problem = "DQLITE_MEMBERS is \"\(text)\", but must have the form HOST:PORT,HOST:PORT"
-            } else if variables["DQLITE_ADDRESS"] == nil {
-                self.problem = "DQLITE_ADDRESS is missing; set it to the address of this node in DQLITE_MEMBERS"
-            }
-        }
-        if let text = variables["DQLITE_MEMBER_COUNT"] {
-            if case .members(let names) = self.node.start, let count = Int(text), count > 0 {
-                self.node.start = .membersNamed(names, count: count)
-            } else {
-                self.problem =
-                    "DQLITE_MEMBER_COUNT is \"\(text)\", but must be a positive number, and needs DQLITE_MEMBERS"
-            }
-        }
-        self.node.secret = variables["DQLITE_SECRET"].map { Array($0.utf8) }
-        switch variables["DQLITE_INSECURE"]?.lowercased() {
-        case nil, "no": break
-        case "yes": self.node.allowsInsecureAddress = true
-        case let other?: self.problem = "DQLITE_INSECURE is \"\(other)\", but must be yes or no"
-        }
-    }
-}
-
-extension StringProtocol {
-    fileprivate func trimmingWhitespace() -> SubSequence {
-        let start = self.drop { $0.isWhitespace }
-        guard let end = start.lastIndex(where: { !$0.isWhitespace }) else { return start }
-        return start[...end]
     }
 }

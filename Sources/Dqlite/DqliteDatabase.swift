@@ -40,6 +40,8 @@ public final class DqliteDatabase: Service {
         _ name: String, configuration: DqliteConfiguration = DqliteConfiguration(),
         migrations: DqliteMigrations = DqliteMigrations([]), logger: Logger = Logger(label: "dqlite")
     ) {
+        var logger = logger
+        if let level = configuration.settings?.logLevel { logger.logLevel = level }
         self.init(
             name, configuration: configuration, node: DqliteNode(configuration: configuration.node, logger: logger),
             runsNode: true, migrations: migrations, logger: logger)
@@ -63,6 +65,7 @@ public final class DqliteDatabase: Service {
         var members = [configuration.node.advertisedAddress ?? configuration.node.address]
         switch configuration.node.start {
         case .members(let others), .membersNamed(let others, _): members += others
+        case .join(let others, _): members += others
         default: break
         }
         var client = DqliteClientConfiguration(seeds: members, database: name)
@@ -131,6 +134,7 @@ public final class DqliteDatabase: Service {
     public func run() async throws {
         do {
             if let problem = self.configuration.problem { throw DqliteNodeError(.invalidConfiguration, problem) }
+            if self.runsNode { self.configuration.settings?.logWarnings(to: self.logger) }
             try await withThrowingTaskGroup(of: Bool.self) { group in
                 group.addTask {
                     try await self.runNode()

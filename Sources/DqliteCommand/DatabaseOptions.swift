@@ -1,11 +1,12 @@
 import ArgumentParser
 import DqliteClient
+import DqliteNode
 import Logging
 
 /// The options of commands that use a database of a running cluster.
 struct DatabaseOptions: ParsableArguments {
     @Option(help: "Addresses of one or more nodes of the cluster, as HOST:PORT[,HOST:PORT…].")
-    var members: Addresses
+    var members: [Addresses]
 
     @Argument(help: "The name of the database.")
     var name: String
@@ -16,7 +17,7 @@ struct DatabaseOptions: ParsableArguments {
     func withConnection<Value: Sendable>(_ body: (DqliteConnection) async throws -> Value) async throws -> Value {
         var logger = Logger(label: "dqlite") { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = .notice
-        let configuration = DqliteClientConfiguration(seeds: self.members.list, database: self.name)
+        let configuration = DqliteClientConfiguration(seeds: self.members.flatMap(\.list), database: self.name)
         do {
             return try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
                 try await client.withConnection { try await body($0) }
@@ -24,6 +25,16 @@ struct DatabaseOptions: ParsableArguments {
         } catch let error as DqliteError {
             throw DatabaseFailure(error: error)
         }
+    }
+}
+
+/// A list of addresses.
+struct Addresses: ExpressibleByArgument {
+    var list: [DqliteAddress]
+
+    init?(argument: String) {
+        guard let list = SettingFormat.addresses.parse(argument) else { return nil }
+        self.list = list
     }
 }
 

@@ -1,4 +1,8 @@
 import Foundation
+import Logging
+import ServiceLifecycle
+import Synchronization
+import TestSupport
 import Testing
 
 @testable import Dqlite
@@ -37,12 +41,37 @@ import Testing
     @Test(arguments: [
         ["DQLITE_MEMBERS": "a:1,b:2"], ["DQLITE_MEMBERS": "a:1,b", "DQLITE_ADDRESS": "a:1"],
         ["DQLITE_MEMBERS": "", "DQLITE_ADDRESS": "a:1"], ["DQLITE_ADDRESS": "a"], ["DQLITE_INSECURE": "maybe"],
-        ["DQLITE_MEMBER": "a:1,b:2"], ["DQLITE_MEMBER_COUNT": "3"],
+        ["DQLITE_CALL_TIMEOUT": "0s"], ["DQLITE_MEMBER_COUNT": "3"],
         ["DQLITE_MEMBERS": "a:1", "DQLITE_MEMBER_COUNT": "0", "DQLITE_ADDRESS": "b:1"],
+        ["DQLITE_ELECTION_TIMEOUT": "1ms"], ["DQLITE_SECRET": "short"], ["DQLITE_MEMORY_LIMIT": "1KiB"],
     ])
-    func invalidVariablesAreReported(_ variables: [String: String]) throws {
-        let problem = try #require(DqliteConfiguration(variables: variables).problem)
+    func invalidVariablesAreReported(_ variables: [String: String]) async throws {
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        let database = DqliteDatabase("test", configuration: .init(variables: variables), logger: logger)
+        let problem = try await #require(throws: DqliteNodeError.self) { try await database.run() }.message
         #expect(variables.keys.contains { problem.contains($0) } || problem.contains("DQLITE_ADDRESS"))
+    }
+
+    @Test(.timeLimit(.minutes(2))) func variablesLetDatabaseJoinCluster() async throws {
+        try await withTemporaryDirectory { path in
+            let log = MessageLog()
+            let address = "127.0.0.1:\(LoopbackPort.unassigned())"
+            let variables = [
+                ["DQLITE_ADDRESS": address, "DQLITE_DATA": path + "/1", "DQLITE_CLIENT_PORT": "tcp://10.0.0.1:9001"],
+                ["DQLITE_JOIN": address, "DQLITE_DATA": path + "/2", "DQLITE_ID": "42", "DQLITE_CALL_TIMEOUT": "9s"],
+            ]
+            let configurations = variables.map { DqliteConfiguration(variables: $0) }
+            #expect(configurations.map(\.callTimeout) == [.seconds(5), .seconds(9)])
+            let logger = Logger(label: "test") { _ in log }
+            let databases = configurations.map { DqliteDatabase("test", configuration: $0, logger: logger) }
+            let group = ServiceGroup(services: databases, logger: logger)
+            async let running: Void = group.run()
+            for database in databases { try await database.waitUntilReady() }
+            #expect(databases[0].status?.servers.map(\.id).sorted() == [1, 42])
+            #expect(log.messages.withLock { $0.count { $0 == "Ignoring an unknown variable" } } == 1)
+            await group.triggerGracefulShutdown()
+            try await running
+        }
     }
 
     @Test func fileHasTheSameSettings() async throws {
@@ -54,10 +83,30 @@ import Testing
             #expect(configuration.problem == nil && configuration.node.dataDirectory == "/data")
             #expect(configuration.node.address == .hostname("a", port: 1))
             try "data: /data".write(toFile: file, atomically: true, encoding: .utf8)
-            #expect(DqliteConfiguration.file(file).problem?.contains("data: /data") == true)
+            #expect(DqliteConfiguration.file(file).problem?.contains("dqlite.conf:1: ") == true)
             #expect(DqliteConfiguration.file(path + "/missing").problem != nil)
         }
     }
+}
+
+/// Records the messages of warnings and errors.
+private final class MessageLog: LogHandler {
+    let messages = Mutex<[String]>([])
+
+    var logLevel: Logger.Level {
+        get { .warning }
+        set {}
+    }
+    var metadata: Logger.Metadata {
+        get { [:] }
+        set {}
+    }
+    subscript(metadataKey _: String) -> Logger.Metadata.Value? {
+        get { nil }
+        set {}
+    }
+
+    func log(event: LogEvent) { self.messages.withLock { $0.append("\(event.message)") } }
 }
 
 /// Calls `body` with the path of a new directory, and deletes the directory afterwards.

@@ -1,4 +1,6 @@
 internal import DqliteEngine
+import Logging
+import Synchronization
 
 extension DqliteNode {
     /// Limits the memory that SQLite uses in this process. Without this call, a single statement of a client can use
@@ -8,9 +10,36 @@ extension DqliteNode {
     /// ``DqliteNodeConfiguration/Storage/maximumStatementMemory`` and
     /// ``DqliteNodeConfiguration/Storage/maximumConnectionMemory``. It replaces SQLite's allocator, which is a global
     /// setting, so a node does not do this itself. Call it at the start of the program, before anything uses SQLite.
-    /// The `dqlite` program does so.
+    /// The `dqlite` program does so. ``DqliteNodeConfiguration/Storage/maximumSQLMemory`` is a suitable size.
     ///
     /// - Returns: `false` if SQLite is already in use. In that case, its memory is not limited.
     @discardableResult
-    public static func limitSQLiteMemory(to size: Int) -> Bool { Engine.limitMemory(to: size) }
+    public static func limitSQLiteMemory(to size: Int) -> Bool {
+        guard Engine.limitMemory(to: size) else { return false }
+        self.isSQLiteLimited.store(true, ordering: .relaxed)
+        return true
+    }
+
+    private static let isSQLiteLimited = Atomic(false)
+
+    /// Logs the limits that follow from the cgroup, and warns about limits that have no effect.
+    func logMemoryLimits() {
+        let storage = self.configuration.storage
+        if let available = storage.memory.bytes {
+            self.logger.info(
+                "The default memory limits follow the limit of the cgroup",
+                metadata: [
+                    "dqlite.memory.available": "\(Quantity.description(bytes: available))",
+                    "dqlite.memory.database": "\(Quantity.description(bytes: storage.hardMemoryLimit))",
+                    "dqlite.memory.transaction": "\(Quantity.description(bytes: storage.maximumTransactionSize))",
+                ])
+        }
+        let chosen = storage.chosen
+        let wantsLimit =
+            (chosen.maximumSQLMemory ?? chosen.maximumConnectionMemory ?? chosen.maximumStatementMemory) != nil
+        if wantsLimit, !Self.isSQLiteLimited.load(ordering: .relaxed) {
+            self.logger.warning(
+                "The limits for SQL memory have no effect; call limitSQLiteMemory at the program's start")
+        }
+    }
 }

@@ -76,6 +76,7 @@ public final class DqliteNode: Service {
 
     private func serve() async throws {
         try self.configuration.validate()
+        self.logMemoryLimits()
         if self.hasLowerLimits {
             self.logger.warning(
                 "Lowered the limits for connections and databases; raise the limit for open files",
@@ -103,9 +104,10 @@ public final class DqliteNode: Service {
         let channel = try await listener.bind(to: socketAddress)
         do {
             let (bound, advertised) = try self.addresses(of: channel)
-            let node = Greeter.Node(
-                id: id, address: advertised, directory: DirectoryID(rawValue: 0), secret: self.configuration.secret,
+            var node = Greeter.Node(
+                id: id, address: advertised, directory: DirectoryID(rawValue: 0),
                 needsSecret: !socketAddress.isLoopback, listChecksum: founders?.checksum ?? 0)
+            node.secret = self.configuration.clusterSecret
             let member = try await self.startMember(node, in: directory, forms: founders != nil, failure: failure)
             self.member.withLock { $0 = member }
             let clients = NodeState(
@@ -270,7 +272,7 @@ public final class DqliteNode: Service {
                 throw DqliteNodeError(
                     .address,
                     "\(address) can be reached from other machines, but TLS is not supported yet; "
-                        + "use a loopback address, or set allowsInsecureAddress (--insecure)")
+                        + "use a loopback address, or set \(self.configuration.name(of: .insecure))")
             }
             self.logger.warning(
                 "Listening without TLS; everyone who can reach the port has full access",

@@ -29,7 +29,10 @@ public struct DqliteNodeConfiguration: Sendable {
     ///
     /// It neither authenticates clients nor encrypts data, so an address that other machines can reach still requires
     /// ``allowsInsecureAddress``.
-    public var secret: [UInt8]?
+    public var secret: [UInt8]? {
+        get { self.clusterSecret?.bytes }
+        set { self.clusterSecret = newValue.map { ClusterSecret($0) } }
+    }
     /// A directory for log files that the node no longer needs, in the same file system as ``dataDirectory``. If `nil`,
     /// the node deletes them.
     public var logArchive: String?
@@ -73,6 +76,9 @@ public struct DqliteNodeConfiguration: Sendable {
 
     /// How the node finds members by their names.
     var discovery = Discovery.Settings()
+    var clusterSecret: ClusterSecret?
+    /// The flags and variables from which this configuration was read, by the name of their setting.
+    var spellings: [String: Spelling] = [:]
 
     /// How a node becomes a member of a cluster.
     public enum Start: Sendable, Hashable {
@@ -146,7 +152,11 @@ public struct DqliteNodeConfiguration: Sendable {
         public var requestBytesPerConnection = 128 << 20
         /// The maximum size of all requests on the node that are incomplete or have no response yet, in bytes. Above
         /// the limit, the node closes connections that send more than 64 KiB, and sends a Failure first if possible.
-        public var requestBytes = 1 << 30
+        /// The default is 1 GiB, and at most a quarter of the memory limit of the process's cgroup.
+        public var requestBytes: Int {
+            get { self.chosenRequestBytes ?? self.memory.share(4, usual: 1 << 30) }
+            set { self.chosenRequestBytes = newValue }
+        }
         /// The maximum number of sessions on a connection in the protobuf encoding.
         public var sessionsPerConnection = 256
         /// The maximum number of concurrent requests in session 0 of a connection in the protobuf encoding. Further
@@ -160,6 +170,9 @@ public struct DqliteNodeConfiguration: Sendable {
         public var dumps = 8
         /// The maximum number of databases on the node.
         public var databases = 1024
+
+        var memory = AvailableMemory()
+        private var chosenRequestBytes: Int?
 
         /// Creates the default limits.
         public init() {}
@@ -183,13 +196,21 @@ public struct DqliteNodeConfiguration: Sendable {
 
     /// Limits for the log and for each database. Unless a property says otherwise, numbers must be at least 1, and
     /// durations must be positive and at most 100 years.
+    ///
+    /// If the process's cgroup has a memory limit, as in a container, the default sizes in memory are at most a share
+    /// of it. A value that you set always applies.
     public struct Storage: Sendable, Hashable {
         /// The maximum number of batches that a database replicates concurrently. A value above 1 is useful if
         /// replication takes several milliseconds.
         public var batchesInFlight = 1
         /// The maximum size of the pages that a transaction changes, in bytes: from 64 KiB to 1 GiB. A larger
-        /// transaction fails with SQLITE_FULL (13).
-        public var maximumTransactionSize = 64 << 20
+        /// transaction fails with SQLITE_FULL (13). The default is 64 MiB.
+        public var maximumTransactionSize: Int {
+            get {
+                self.chosen.maximumTransactionSize ?? self.memory.share(8, usual: 64 << 20)
+            }
+            set { self.chosen.maximumTransactionSize = newValue }
+        }
         /// How long a request may run before it fails with SQLITE_INTERRUPT (9). The time in which the client does not
         /// read the result does not count.
         public var maximumStatementDuration = Duration.seconds(600)
@@ -201,20 +222,54 @@ public struct DqliteNodeConfiguration: Sendable {
         public var transactionIdleLimit = Duration.seconds(60)
         /// The size of a database's pages in memory, in bytes, above which the node drops pages that are also in the
         /// database file. Readers then read these pages from the file. The value must not exceed ``hardMemoryLimit``.
-        public var softMemoryLimit = 48 << 20
+        /// The default is 48 MiB.
+        public var softMemoryLimit: Int {
+            get {
+                self.chosen.softMemoryLimit ?? min(self.hardMemoryLimit, self.memory.share(16, usual: 48 << 20))
+            }
+            set { self.chosen.softMemoryLimit = newValue }
+        }
         /// The size of a database's pages in memory, in bytes, above which writers wait until pages are copied into the
         /// database file. If readers prevent that, the oldest reader fails with SQLITE_ABORT_ROLLBACK (516). The value
-        /// must be at least twice ``maximumTransactionSize``.
+        /// must be at least twice ``maximumTransactionSize``. The default is 256 MiB.
         ///
         /// The limit applies to each database, so a node with many active databases can use a multiple of it.
-        public var hardMemoryLimit = 256 << 20
+        public var hardMemoryLimit: Int {
+            get {
+                let twice = 2 * max(0, min(self.maximumTransactionSize, 1 << 30))
+                return self.chosen.hardMemoryLimit
+                    ?? self.memory.share(4, usual: 256 << 20, atLeast: twice, self.chosen.softMemoryLimit)
+            }
+            set { self.chosen.hardMemoryLimit = newValue }
+        }
         /// The maximum size of the memory that SQLite may allocate to compile or run a statement, in bytes: at least 1
         /// MiB. A statement that needs more fails with SQLITE_NOMEM (7). This limit and the next one have an effect
-        /// only after a call to ``DqliteNode/limitSQLiteMemory(to:)``.
-        public var maximumStatementMemory = 256 << 20
+        /// only after a call to ``DqliteNode/limitSQLiteMemory(to:)``. The default is 256 MiB.
+        public var maximumStatementMemory: Int {
+            get {
+                self.chosen.maximumStatementMemory ?? self.memory.share(8, usual: 256 << 20)
+            }
+            set { self.chosen.maximumStatementMemory = newValue }
+        }
         /// The maximum size of the memory that SQLite may allocate for a session, with its copy of the schema, its
-        /// caches, and its compiled statements, in bytes: at least 1 MiB.
-        public var maximumConnectionMemory = 512 << 20
+        /// caches, and its compiled statements, in bytes: at least 1 MiB. The default is 512 MiB.
+        public var maximumConnectionMemory: Int {
+            get {
+                self.chosen.maximumConnectionMemory
+                    ?? self.memory.share(4, usual: 512 << 20, atLeast: self.maximumStatementMemory)
+            }
+            set { self.chosen.maximumConnectionMemory = newValue }
+        }
+        /// The size to pass to ``DqliteNode/limitSQLiteMemory(to:)``, which limits the memory of all statements and
+        /// sessions, in bytes. The node does not apply it. The default is 1 GiB.
+        public var maximumSQLMemory: Int {
+            get {
+                self.chosen.maximumSQLMemory
+                    ?? self.memory.share(
+                        4, usual: 1 << 30, atLeast: self.maximumStatementMemory, self.maximumConnectionMemory)
+            }
+            set { self.chosen.maximumSQLMemory = newValue }
+        }
         /// The maximum total size of SQLite's temporary files, in bytes: at least 1 MiB. SQLite uses them to sort rows,
         /// for indexes that it creates for a single statement, and for TEMP tables. A statement that needs more fails
         /// with SQLITE_FULL (13).
@@ -232,115 +287,20 @@ public struct DqliteNodeConfiguration: Sendable {
         /// space is preallocated, so even an almost empty log occupies at least this much.
         public var logSegmentSize = 64 << 20
 
+        /// The sizes that were set. The others depend on them and on ``memory``.
+        struct Chosen: Sendable, Hashable {
+            var maximumTransactionSize: Int?
+            var softMemoryLimit: Int?
+            var hardMemoryLimit: Int?
+            var maximumStatementMemory: Int?
+            var maximumConnectionMemory: Int?
+            var maximumSQLMemory: Int?
+        }
+
+        var memory = AvailableMemory()
+        private(set) var chosen = Chosen()
+
         /// Creates the default limits.
         public init() {}
-    }
-}
-
-extension DqliteNodeConfiguration {
-    /// Throws a ``DqliteNodeError`` that names the first invalid property.
-    func validate() throws(DqliteNodeError) {
-        guard self.id != 0 else { throw DqliteNodeError(.invalidConfiguration, "id must not be zero") }
-        _ = try self.address.tcpEndpoint("address", ports: 0...65535)
-        _ = try self.advertisedAddress?.tcpEndpoint("advertisedAddress")
-        guard !self.dataDirectory.isEmpty, !self.dataDirectory.utf8.contains(0) else {
-            throw DqliteNodeError(.invalidConfiguration, "dataDirectory must not be empty or contain NUL")
-        }
-        let limits: [(String, Int, ClosedRange<Int>)] = [
-            ("limits.connections", self.limits.connections, 1...Int.max),
-            ("limits.peerConnections", self.limits.peerConnections, 8...Int.max),
-            ("limits.frameSize", self.limits.frameSize, 4096...64 << 20),
-            ("limits.queuedRequests", self.limits.queuedRequests, 1...Int.max),
-            ("limits.requestsPerConnection", self.limits.requestsPerConnection, 1...Int.max),
-            ("limits.requestBytesPerConnection", self.limits.requestBytesPerConnection, 4096...Int.max),
-            ("limits.requestBytes", self.limits.requestBytes, 4096...Int.max),
-            ("limits.sessionsPerConnection", self.limits.sessionsPerConnection, 1...Int.max),
-            ("limits.statelessRequestsPerConnection", self.limits.statelessRequestsPerConnection, 1...Int.max),
-            ("limits.pendingBytesPerConnection", self.limits.pendingBytesPerConnection, 4096...Int.max / 8),
-            ("limits.dumps", self.limits.dumps, 1...Int.max),
-            ("limits.databases", self.limits.databases, 1...Int.max),
-            ("storage.batchesInFlight", self.storage.batchesInFlight, 1...Int.max),
-            ("storage.maximumTransactionSize", self.storage.maximumTransactionSize, 64 << 10...1 << 30),
-            // A transaction is in memory twice while it moves from the overlay to the committed view.
-            (
-                "storage.hardMemoryLimit", self.storage.hardMemoryLimit,
-                2 * max(1, min(self.storage.maximumTransactionSize, 1 << 30))...Int.max / 4
-            ),
-            ("storage.softMemoryLimit", self.storage.softMemoryLimit, 1...max(1, self.storage.hardMemoryLimit)),
-            ("storage.maximumStatementMemory", self.storage.maximumStatementMemory, 1 << 20...Int.max),
-            ("storage.maximumConnectionMemory", self.storage.maximumConnectionMemory, 1 << 20...Int.max),
-            ("storage.maximumTemporarySize", self.storage.maximumTemporarySize, 1 << 20...Int.max),
-            ("storage.checkpointPages", self.storage.checkpointPages, 1...1 << 30),
-            ("storage.maximumLogSize", self.storage.maximumLogSize, 128 << 20...Int.max),
-            (
-                "storage.logSegmentSize", self.storage.logSegmentSize,
-                1 << 20...max(1 << 20, min(1 << 30, self.storage.maximumLogSize / 2))
-            ),
-        ]
-        for (name, value, range) in limits where !range.contains(value) {
-            let bound = value < range.lowerBound ? "at least \(range.lowerBound)" : "at most \(range.upperBound)"
-            throw DqliteNodeError(.invalidConfiguration, "\(name) is \(value), but must be \(bound)")
-        }
-        guard self.consensus.heartbeatInterval >= .milliseconds(10) else {
-            throw DqliteNodeError(.invalidConfiguration, "consensus.heartbeatInterval must be at least 10 ms")
-        }
-        guard self.consensus.electionTimeout >= self.consensus.heartbeatInterval * 4 else {
-            throw DqliteNodeError(
-                .invalidConfiguration,
-                "consensus.electionTimeout must be at least four times consensus.heartbeatInterval")
-        }
-        guard self.consensus.commitTimeout > .zero else {
-            throw DqliteNodeError(.invalidConfiguration, "consensus.commitTimeout must be positive")
-        }
-        if let secret = self.secret, secret.count < 16 {
-            throw DqliteNodeError(.invalidConfiguration, "the secret has \(secret.count) bytes, but needs at least 16")
-        }
-        if case .members(let addresses) = self.start {
-            let own = self.advertisedAddress ?? self.address
-            guard addresses.contains(own) else {
-                throw DqliteNodeError(
-                    .invalidConfiguration, "the list of members does not include the address of this node, \(own)")
-            }
-            guard Set(addresses).count == addresses.count else {
-                throw DqliteNodeError(.invalidConfiguration, "the list of members contains an address twice")
-            }
-            for address in addresses { _ = try address.tcpEndpoint("an address in the list of members") }
-        }
-        if case .membersNamed(let names, let count) = self.start {
-            for name in names { _ = try name.tcpEndpoint("a name of the members") }
-            guard count > 0 else {
-                throw DqliteNodeError(.invalidConfiguration, "the number of members must be positive")
-            }
-        }
-        if case .join(let addresses, _) = self.start {
-            guard !addresses.isEmpty else {
-                throw DqliteNodeError(.invalidConfiguration, "start.join needs at least one address")
-            }
-            for address in addresses { _ = try address.tcpEndpoint("an address to join") }
-            let own = self.advertisedAddress ?? self.address
-            if let host = own.host, DqliteAddress.wildcards.contains(host) {
-                throw DqliteNodeError(
-                    .invalidConfiguration,
-                    "the other nodes cannot connect to \(own); set the address of this node (--advertise)")
-            }
-        }
-        let timeouts: [(String, Duration)] = [
-            ("timeouts.handshake", self.timeouts.handshake), ("timeouts.write", self.timeouts.write),
-            ("timeouts.dump", self.timeouts.dump),
-            ("timeouts.shutdown", self.timeouts.shutdown),
-        ]
-        for (name, value) in timeouts where value < .zero {
-            throw DqliteNodeError(.invalidConfiguration, "\(name) must not be negative")
-        }
-        let bounds: [(String, Duration)] = [
-            ("storage.maximumStatementDuration", self.storage.maximumStatementDuration),
-            ("storage.maximumTransactionDuration", self.storage.maximumTransactionDuration),
-            ("storage.transactionIdleLimit", self.storage.transactionIdleLimit),
-            ("storage.checkpointIdleLimit", self.storage.checkpointIdleLimit),
-        ]
-        for (name, value) in bounds where value <= .zero || value > .seconds(100 * 366 * 24 * 3600) {
-            throw DqliteNodeError(
-                .invalidConfiguration, "\(name) is \(value), but must be positive and at most 100 years")
-        }
     }
 }

@@ -16,7 +16,7 @@ package final class Greeter: Sendable {
         var address: String
         var directory: DirectoryID
         /// The secret of the cluster, or `nil` if none is configured.
-        var secret: [UInt8]?
+        var secret: ClusterSecret?
         /// Whether the node needs a secret, because other machines can reach it.
         var needsSecret = false
         /// The checksum of the node's first list of members, or zero if it has none: see ``Founders``.
@@ -29,7 +29,7 @@ package final class Greeter: Sendable {
             self.id = id
             self.address = address
             self.directory = directory
-            self.secret = secret
+            self.secret = secret.map { ClusterSecret($0) }
             self.needsSecret = needsSecret
             self.listChecksum = listChecksum
         }
@@ -49,6 +49,7 @@ package final class Greeter: Sendable {
     }
 
     let node: Node
+    private let keys: PeerKeys?
     private let logger: Logger
     /// Called with the reason when this node must stop, because its cluster conflicts with that of another node.
     private let failed: @Sendable (String) -> Void
@@ -68,6 +69,7 @@ package final class Greeter: Sendable {
         join: @escaping @Sendable (ClusterID) throws -> Void = { _ in }
     ) {
         self.node = node
+        self.keys = node.secret.map { PeerKeys($0) }
         self.logger = logger
         self.failed = failed
         self.join = join
@@ -121,7 +123,7 @@ package final class Greeter: Sendable {
         hello.listChecksum = self.state.withLock { $0.listChecksum }
         hello.nonce = (0..<Greeting.nonceSize).map { _ in UInt8.random(in: 0...255, using: &random) }
         hello.address = self.node.address
-        return try Greeting(side, hello, secret: self.node.secret)
+        return try Greeting(side, hello, keys: self.keys)
     }
 
     /// Admits a node that has proved that it knows the secret, or throws the reason for rejecting it. If this node has

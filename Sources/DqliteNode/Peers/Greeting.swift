@@ -22,16 +22,19 @@ struct Greeting: Sendable {
     private static let maximumSize = 4096
 
     private let side: Side
-    private let secret: [UInt8]?
+    /// The forms of the secret, or `nil` if this node has none.
+    private let keys: PeerKeys?
+    /// The key of the proof that the accepting side has sent, until it has received a valid response.
+    private var offeredKey: [UInt8]?
     /// The frame with this node's PeerHello. The connecting side sends it before it receives anything.
     let hello: ByteBuffer
     /// The PeerHello of the other node. Do not trust it before ``receive(_:reply:)`` has returned `true`.
     private(set) var other: PeerHello?
     private var otherFrame = ByteBuffer()
 
-    init(_ side: Side, _ hello: PeerHello, secret: [UInt8]?) throws(WireEncodingError) {
+    init(_ side: Side, _ hello: PeerHello, keys: PeerKeys?) throws(WireEncodingError) {
         self.side = side
-        self.secret = secret
+        self.keys = keys
         self.hello = try Self.frame(hello)
     }
 
@@ -49,23 +52,34 @@ struct Greeting: Sendable {
             self.other = hello
             self.otherFrame = frame
             if self.side == .accepting {
+                self.offeredKey = self.keys?.key(for: hello.serverID)
                 reply.writeImmutableBuffer(self.hello)
-                reply.writeImmutableBuffer(try Self.frame(PeerProof(proof: self.proof(of: .accepting))))
+                reply.writeImmutableBuffer(
+                    try Self.frame(PeerProof(proof: self.proof(of: .accepting, key: self.offeredKey))))
             }
         }
         guard let frame = try Self.nextFrame(&bytes) else { return false }
         let proof: PeerProof = try frame.dqliteMessage()
-        guard Self.areEqual(proof.proof, self.proof(of: self.side.other)) else { throw PeerError.secret }
+        let key = self.keys?.secret.keys.first { Self.areEqual(proof.proof, self.proof(of: self.side.other, key: $0)) }
+        guard self.keys == nil ? proof.proof.isEmpty : key != nil else { throw PeerError.secret }
+        if let key, let other = self.other { self.keys?.confirm(key, for: other.serverID) }
+        self.offeredKey = nil
         if self.side == .connecting {
-            reply.writeImmutableBuffer(try Self.frame(PeerProof(proof: self.proof(of: .connecting))))
+            reply.writeImmutableBuffer(try Self.frame(PeerProof(proof: self.proof(of: .connecting, key: key))))
         }
         return true
     }
 
-    private func proof(of side: Side) -> [UInt8] {
-        guard let secret = self.secret else { return [] }
+    /// Call this when an accepted connection ends. If the greeting is incomplete, the other node may have rejected the
+    /// form of the secret.
+    func end() {
+        if let key = self.offeredKey, let other = self.other { self.keys?.doubt(key, for: other.serverID) }
+    }
+
+    private func proof(of side: Side, key: [UInt8]?) -> [UInt8] {
+        guard let key else { return [] }
         let frames = self.side == .connecting ? [self.hello, self.otherFrame] : [self.otherFrame, self.hello]
-        return SHA256.code([side.rawValue] + frames.flatMap(\.readableBytesView), key: secret)
+        return SHA256.code([side.rawValue] + frames.flatMap(\.readableBytesView), key: key)
     }
 
     /// Compares all bytes of two proofs, so that the duration does not reveal how many of them match.
@@ -123,9 +137,11 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
         case .sameID(let id):
             "both nodes have the ID \(id); keep the one whose data you need, move the data directory of the other "
                 + "one aside, and start it again, with another ID if you have set it (--id)"
-        case .secret: "the nodes have different secrets; set the same secret on all nodes (--secret-file)"
+        case .secret:
+            "the nodes have different secrets; set the same secret on all nodes (--secret-file or DQLITE_SECRET)"
         case .noSecret:
-            "other machines can reach this node, but it has no secret; set the same secret on all nodes (--secret-file)"
+            "other machines can reach this node, but it has no secret; set the same secret on all nodes "
+                + "(--secret-file or DQLITE_SECRET)"
         case .noCluster: "the other node belongs to no cluster yet"
         case .otherCluster(let other, let own):
             "the other node belongs to cluster \(other), and this node to cluster \(own); keep the node whose data "

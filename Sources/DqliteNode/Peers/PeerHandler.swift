@@ -68,7 +68,10 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { self.greetingTimeout?.cancel() }
+    func handlerRemoved(context: ChannelHandlerContext) {
+        self.greetingTimeout?.cancel()
+        self.greeting?.end()
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.received.receive(self.unwrapInboundIn(data))

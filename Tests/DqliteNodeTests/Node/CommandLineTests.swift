@@ -81,12 +81,12 @@ struct CommandLineTests {
             kill(process.processIdentifier, SIGTERM)
             process.waitUntilExit()
         }
-        for bad in ["1 MiB", "-1", "1mb", "9999999999GiB", ""] {
+        for bad in ["1,5MiB", "-1", "1 mile", "9999999999GiB", ""] {
             let ended = try self.run(["node", "--data-dir", "none", "--memory-limit", bad])
             #expect(ended.status == 64)
         }
         let ended = try self.run(["node", "--data-dir", "none", "--memory-limit", "8MiB"])
-        #expect(ended.errors == "dqlite: storage.hardMemoryLimit is 8388608, but must be at least 134217728\n")
+        #expect(ended.status == 1 && ended.errors.hasPrefix("dqlite: --memory-limit is 8MiB, but must be at least "))
     }
 
     @Test func inspectChangesNothing() throws {

@@ -10,6 +10,7 @@ struct StorageConfigurationTests {
     ) -> DqliteNodeConfiguration {
         var configuration = DqliteNodeConfiguration(
             address: .hostname("127.0.0.1", port: 0), dataDirectory: "data")
+        configuration.storage.memory.bytes = nil
         change(&configuration.storage)
         return configuration
     }

@@ -18,12 +18,15 @@ enum Tool {
     /// - Parameters:
     ///   - descriptors: The maximum number of open file descriptors, or `nil` to keep the current limit.
     ///   - input: The standard input, or `nil` to use that of the tests.
+    ///   - variables: Environment variables in addition to those of the tests.
     static func start(
-        _ arguments: [String], descriptors: Int? = nil, input: FileHandle? = nil
+        _ arguments: [String], descriptors: Int? = nil, input: FileHandle? = nil, variables: [String: String] = [:]
     ) throws -> (process: Process, output: Pipe, errors: Pipe) {
         let process = Process()
         process.executableURL = self.url
         process.arguments = arguments
+        let inherited = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("DQLITE_") }
+        process.environment = inherited.merging(variables) { $1 }
         if let descriptors {
             process.executableURL = URL(fileURLWithPath: "/bin/sh")
             process.arguments =

@@ -1,0 +1,168 @@
+package import Logging
+
+/// The result of reading flags, environment variables, and a settings file.
+package struct NodeSettings: Sendable {
+    /// The configuration of the node. Its ranges are checked only when the node starts, because a program can still
+    /// change it.
+    package var node: DqliteNodeConfiguration
+    /// The lowest level to log, or `nil` to keep that of the logger.
+    package var logLevel: Logger.Level?
+    /// The time limit for a call of a database in the node's process.
+    package var callTimeout = Duration.seconds(5)
+    // The parts of `node.start`.
+    var members: [DqliteAddress]?
+    var memberCount: Int?
+    var join: [DqliteAddress]?
+    var role = DqliteRole.voter
+    let files = SmallFile.Cache()
+    private(set) var warnings: [(message: Logger.Message, metadata: Logger.Metadata)] = []
+
+    package init(_ node: DqliteNodeConfiguration) {
+        self.node = node
+        switch node.start {
+        case .members(let members): self.members = members
+        case .membersNamed(let names, let count): (self.members, self.memberCount) = (names, count)
+        case .join(let addresses, let role): (self.join, self.role) = (addresses, role)
+        case .automatic, .bootstrap, .wait: break
+        }
+    }
+
+    /// Returns these settings with the values that a user wrote. Flags override variables, which override the file.
+    ///
+    /// - Parameters:
+    ///   - flags: The values of each flag by the name of its setting, or `nil` if the program has no flags.
+    ///   - variables: The environment.
+    ///   - file: The path of a settings file, unless a flag or a variable names it.
+    package func reading(
+        flags: [String: [String]]? = nil, variables: [String: String] = [:], file: String? = nil
+    ) throws -> NodeSettings {
+        var settings = self
+        var values = Self.values(ofFlags: flags ?? [:])
+        settings.add(variables.sorted { $0.key < $1.key }.map(Self.value), to: &values)
+        if let path = values[Setting.settingsFile.name]?.text ?? file {
+            settings.add(try settings.values(inFile: path), to: &values)
+        }
+        for setting in Setting.all {
+            guard let value = values[setting.name] else { continue }
+            // Such a value would appear in messages, for example as a path.
+            guard setting.name == Setting.secret.name || !value.text.contains(Setting.secret.variable + "=") else {
+                throw value.error("\(value.name) contains the setting \(Setting.secret.variable); separate the two")
+            }
+            try setting.apply(value, &settings)
+        }
+        for setting in Setting.all {
+            let usual = flags == nil ? setting.variable : setting.flag ?? setting.variable
+            settings.node.spellings[setting.name] = .init(
+                name: values[setting.name]?.name ?? usual, value: setting.show(settings))
+        }
+        if let file = values[Setting.secretFile.name] {
+            settings.node.spellings[Setting.secret.name]?.name = "the secret in \(file.name)"
+        }
+        try settings.setStart(values)
+        if let value = values[Setting.callTimeout.name], let violation = Setting.callTimeout.violation(settings) {
+            throw value.error(mustBe: violation)
+        }
+        return settings
+    }
+
+    /// Logs the warnings about the settings.
+    package func logWarnings(to logger: Logger) {
+        for warning in self.warnings { logger.warning(warning.message, metadata: warning.metadata) }
+    }
+
+    mutating func warn(_ message: Logger.Message, _ metadata: Logger.Metadata) {
+        self.warnings.append((message, metadata))
+    }
+
+    // MARK: Sources
+
+    private static func values(ofFlags flags: [String: [String]]) -> [String: SettingValue] {
+        var values: [String: SettingValue] = [:]
+        for setting in Setting.all {
+            guard let flag = setting.flag, let texts = flags[setting.name], var text = texts.last else { continue }
+            if setting.form == .list { text = self.combined(texts) }
+            values[setting.name] = SettingValue(name: flag, text: text, literal: text)
+        }
+        return values
+    }
+
+    /// Combines the lists of a repeated flag. Omits the addresses that an earlier list has.
+    private static func combined(_ lists: [String]) -> String {
+        var all: [DqliteAddress] = []
+        for text in lists {
+            guard let list = SettingFormat.addresses.parse(text) else { return text }
+            all += list.filter { [all] in !all.contains($0) }
+        }
+        return all.map(\.description).joined(separator: ",")
+    }
+
+    /// Removes quotes, because some tools pass them on from their files, for example `docker run --env-file`.
+    private static func value(_ variable: (key: String, value: String)) -> SettingValue {
+        SettingValue(name: variable.key, text: String(variable.value.trimmed.unquoted), literal: variable.value)
+    }
+
+    private mutating func values(inFile path: String) throws -> [SettingValue] {
+        var values: [String: SettingValue] = [:]
+        for value in try SettingsFile.read(path, from: self.files) where !Self.isFromKubernetes(value.name) {
+            guard Setting.all.contains(where: { $0.variable == value.name }) else {
+                throw value.error("\(value.unknownName.debugDescription) is not a known setting; see docs/settings.md")
+            }
+            guard value.name != Setting.settingsFile.variable else {
+                throw value.error("a settings file cannot name another one; remove \(value.name)")
+            }
+            if values.updateValue(value, forKey: value.name) != nil {
+                self.warn("A setting appears twice; using the later line", ["dqlite.setting": "\(value.name)"])
+            }
+        }
+        return values.values.sorted { $0.name < $1.name }
+    }
+
+    /// Kubernetes sets variables with these prefixes if there is a service named `dqlite`.
+    private static func isFromKubernetes(_ name: String) -> Bool {
+        name.hasPrefix("DQLITE_PORT") || name.hasPrefix("DQLITE_SERVICE_")
+    }
+
+    /// Adds the values of a source, unless an earlier source overrides them.
+    private mutating func add(_ source: [SettingValue], to values: inout [String: SettingValue]) {
+        // The settings of each group answer one question, so they come from one source.
+        var overridden: [Setting] = []
+        if values[Setting.members.name] != nil || values[Setting.join.name] != nil {
+            overridden += [.members, .join, .memberCount]
+        }
+        if values[Setting.secret.name] != nil || values[Setting.secretFile.name] != nil {
+            overridden += [.secret, .secretFile]
+        } else if source.contains(where: { $0.name == Setting.secret.variable }) {
+            overridden += [.secretFile]
+        }
+        for value in source where value.name.hasPrefix("DQLITE_") && !Self.isFromKubernetes(value.name) {
+            guard let setting = Setting.all.first(where: { $0.variable == value.name }) else {
+                self.warn("Ignoring an unknown variable", ["dqlite.setting": "\(value.unknownName)"])
+                continue
+            }
+            guard values[setting.name] == nil, !value.text.isEmpty || setting.rejectsEmptyVariable else { continue }
+            if overridden.contains(where: { $0.name == setting.name }) {
+                self.warn("Ignoring a variable that another setting overrides", ["dqlite.setting": "\(value.name)"])
+            } else {
+                values[setting.name] = value
+            }
+        }
+    }
+
+    // MARK: The start
+
+    private mutating func setStart(_ values: [String: SettingValue]) throws {
+        let node = self.node
+        func name(_ setting: Setting) -> String { node.spellings[setting.name]?.name ?? setting.variable }
+        func error(_ message: String) -> DqliteNodeError { DqliteNodeError(.invalidConfiguration, message) }
+        guard let members = self.members else {
+            guard self.memberCount == nil else { throw error("\(name(.memberCount)) needs \(name(.members))") }
+            if let join = self.join { self.node.start = .join(join, role: self.role) }
+            return
+        }
+        guard self.join == nil else { throw error("use either \(name(.join)) or \(name(.members)), not both") }
+        guard values[Setting.address.name] != nil || node.address.port != 0 else {
+            throw error("\(name(.address)) is missing; set it to the address of this node in \(name(.members))")
+        }
+        self.node.start = self.memberCount.map { .membersNamed(members, count: $0) } ?? .members(members)
+    }
+}

@@ -1,0 +1,208 @@
+import Foundation
+import Logging
+import Synchronization
+import Testing
+
+@testable import DqliteNode
+
+/// Tests how flags and variables become the settings of a node.
+@Suite struct NodeSettingsTests {
+    private static let secret = "0123456789abcdef"
+    private static let (a, b) = (DqliteAddress.hostname("a", port: 1), DqliteAddress.hostname("b", port: 2))
+
+    private func read(_ flags: [String: [String]] = [:], _ variables: [String: String] = [:]) throws -> NodeSettings {
+        try NodeSettings.program(
+            flags: flags, variables: variables.merging(["DQLITE_DATA": "data"]) { own, _ in own })
+    }
+
+    /// Returns the error that reading or validating the settings throws.
+    private func problem(_ flags: [String: [String]] = [:], _ variables: [String: String] = [:]) -> String? {
+        do {
+            try self.read(flags, variables).node.validate()
+            return nil
+        } catch {
+            return "\(error)"
+        }
+    }
+
+    @Test func namesAreUnique() {
+        #expect(Set(Setting.all.map(\.name)).count == Setting.all.count)
+        #expect(Set(Setting.all.map(\.variable)).count == Setting.all.count)
+    }
+
+    /// A wrong key path would make two settings change the same property.
+    @Test func eachSettingChangesItsOwnProperty() throws {
+        func properties(_ value: Any, _ path: String = "") -> [String: String] {
+            let children = Mirror(reflecting: value).children
+            guard Mirror(reflecting: value).displayStyle == .struct, !(value is Duration), !children.isEmpty else {
+                return [String(path.dropFirst()): "\(value)"]
+            }
+            return children.reduce(into: [:]) { $0.merge(properties($1.value, "\(path).\($1.label ?? "")")) { $1 } }
+        }
+        let before = properties(try self.read().node)
+        for setting in Setting.all where setting.property?.contains(".") == true {
+            let settings = try #require(
+                ["77", "77s", "no"].lazy.compactMap { try? self.read([:], [setting.variable: $0]) }.first)
+            let changed = properties(settings.node).filter { before[$0.key] != $0.value && $0.key != "spellings" }
+            let names = changed.keys.map {
+                $0.lowercased().replacing("chosen.", with: "").replacing("chosen", with: "")
+            }
+            #expect(names == [setting.property?.lowercased()])
+        }
+    }
+
+    @Test func flagsOverrideVariables() throws {
+        let variables = [
+            "DQLITE_ADDRESS": "not an address", "DQLITE_ID": "7", "DQLITE_ELECTION_TIMEOUT": "2s",
+            "DQLITE_ADVERTISE": "b:2", "DQLITE_JOIN": "a:1", "DQLITE_ROLE": "Standby", "DQLITE_LOG_LEVEL": "DEBUG",
+        ]
+        let settings = try self.read(["address": ["x:1", "x:2"], "data-dir": ["other"]], variables)
+        #expect(settings.node.address == .hostname("x", port: 2) && settings.node.dataDirectory == "other")
+        #expect(settings.node.id == 7 && settings.node.advertisedAddress == Self.b)
+        #expect(settings.node.consensus.electionTimeout == .seconds(2) && settings.logLevel == .debug)
+        #expect(settings.node.start == .join([Self.a], role: .standby))
+        #expect(settings.warnings.isEmpty)
+    }
+
+    @Test func flagForClusterOverridesAllVariablesForIt() throws {
+        let variables = ["DQLITE_MEMBERS": "b:2", "DQLITE_MEMBER_COUNT": "3"]
+        #expect(try self.read(["join": ["a:1"]], variables).node.start == .join([Self.a]))
+        #expect(try self.read(["members": ["a:1"]], variables).node.start == .members([Self.a]))
+        #expect(try self.read([:], variables).node.start == .membersNamed([Self.b], count: 3))
+    }
+
+    @Test(arguments: [
+        ["a:1,b:2"], ["a:1, b:2"], [" a:1 b:2 "], ["a:1;b:2"], ["a:1,b:2,"], ["a:1\nb:2\n"], ["\"a:1\", \"b:2\""],
+        ["a:1", "b:2"], ["a:1,b:2", "a:1,b:2"],
+    ])
+    func listsHaveManySpellings(_ texts: [String]) throws {
+        #expect(try self.read(["members": texts]).node.start == .members([Self.a, Self.b]))
+    }
+
+    @Test func podAddressInBracketsWorksForBothFamilies() throws {
+        #expect(try self.read([:], ["DQLITE_ADDRESS": "[10.0.0.1]:9001"]).node.address.description == "10.0.0.1:9001")
+        #expect(try self.read([:], ["DQLITE_ADDRESS": "[fd00::1]:9001"]).node.address.host == "fd00::1")
+        #expect(self.problem([:], ["DQLITE_ADDRESS": "fd00::1:9001"])?.contains("[ADDRESS]:PORT") == true)
+    }
+
+    @Test func yesAndNoHaveManySpellings() throws {
+        for text in ["yes", "YES", "true", "True", "1", "on", "\"yes\"", "yes\r", "no", "false", "0", "off", ""] {
+            let expected = !["no", "false", "0", "off", ""].contains(text)
+            #expect(try self.read([:], ["DQLITE_INSECURE": text]).node.allowsInsecureAddress == expected)
+        }
+    }
+
+    @Test func quantitiesHaveManySpellings() {
+        let sizes: [String: Int?] = [
+            "4096": 4096, "64KiB": 65_536, "1 MiB": 1_048_576, "512Mi": 536_870_912, "1gib": 1_073_741_824,
+            "1.5GiB": 1_610_612_736, "2MB": 2_000_000, "1G": 1_000_000_000, "10 bytes": 10, "": nil, "-1": nil,
+            "MiB": nil, "1.000": nil, "1,5GiB": nil, "1 000": nil, "1MiB2": nil, "9999999999GiB": nil,
+            "9999999999.5GiB": nil, "1.2.3MB": nil, "1e3": nil,
+        ]
+        for (text, bytes) in sizes { #expect(Quantity.bytes(text) == bytes, "\(text)") }
+        let milliseconds: [String: Int?] = [
+            "500ms": 500, "30s": 30_000, "1.5 s": 1500, "10min": 600_000, "10m": 600_000, "2H": 7_200_000,
+            "1h30m": 5_400_000, "2 seconds": 2000, "1d": 86_400_000, "": nil, "30": nil, "1m30": nil, "-1s": nil,
+            "1us": nil, "999999999d": nil,
+        ]
+        for (text, count) in milliseconds {
+            #expect(Quantity.duration(text) == count.map { .milliseconds($0) }, "\(text)")
+        }
+    }
+
+    @Test func errorsUseTheNameThatTheUserWrote() throws {
+        #expect(
+            self.problem(["maximum-transaction-size": ["256MiB"]])
+                == "--memory-limit is 256MiB, but must be at least 512MiB, which is twice --maximum-transaction-size")
+        #expect(
+            self.problem(["heartbeat-interval": ["1s"]], ["DQLITE_ELECTION_TIMEOUT": "2s"])
+                == "DQLITE_ELECTION_TIMEOUT is 2s, but must be at least 4s, which is four times --heartbeat-interval")
+        #expect(self.problem([:], ["DQLITE_ID": "0"]) == "DQLITE_ID is 0, but must be at least 1")
+        #expect(self.problem([:], ["DQLITE_ADVERTISE": "a:0"])?.hasPrefix("DQLITE_ADVERTISE has port 0") == true)
+        #expect(self.problem([:], ["DQLITE_MEMBERS": "a:1"])?.contains("(DQLITE_MEMBERS) does not include") == true)
+        #expect(self.problem(["member-count": ["3"]]) == "--member-count needs --members")
+        #expect(self.problem(["join": ["a:1"], "members": ["a:1"]]) == "use either --join or --members, not both")
+        var node = try self.read([:], ["DQLITE_MAXIMUM_DUMPS": "4"]).node
+        node.limits.dumps = 0
+        let error = #expect(throws: DqliteNodeError.self) { try node.validate() }
+        #expect(error?.message == "limits.dumps is 0, but must be at least 1")
+    }
+
+    @Test func unknownVariablesCauseWarning() throws {
+        let settings = try self.read(
+            [:],
+            ["DQLITE_CLIENT_PORT": "tcp://10.0.0.1:9001", "DQLITE_PORT": "1", "DQLITE_SERVICE_HOST": "a", "A": "b"])
+        let log = RecordedLog()
+        settings.logWarnings(to: Logger(label: "test") { _ in log })
+        #expect(log.events.withLock { $0.map(\.metadata) } == [["dqlite.setting": "DQLITE_CLIENT_PORT"]])
+    }
+
+    @Test func lineBreaksAtTheEndOfSecretDoNotCount() throws {
+        try withTemporaryDirectory { path in
+            for ending in ["", "\n", "\r\n", "\n\n"] {
+                try Data((Self.secret + ending).utf8).write(to: URL(filePath: path + "/secret"))
+                let file = try self.read(["secret-file": [path + "/secret"]], ["DQLITE_SECRET": "another one"])
+                #expect(file.node.secret == Array(Self.secret.utf8))
+                #expect(try self.read([:], ["DQLITE_SECRET": Self.secret + ending]).node.secret == file.node.secret)
+            }
+        }
+        // This secret has 16 bytes only with its line break.
+        #expect(self.problem([:], ["DQLITE_SECRET": "0123456789abcde\n"]) == nil)
+    }
+
+    @Test func secretCanComeFromPipe() throws {
+        try withTemporaryDirectory { path in
+            try DataDirectory(path: path).setIdentity(nodeID: 1, address: "127.0.0.1:9001")
+            let pipe = Pipe()
+            try pipe.fileHandleForWriting.write(contentsOf: Data(Self.secret.utf8))
+            try pipe.fileHandleForWriting.close()
+            let flags = ["data-dir": [path], "secret-file": ["/dev/fd/\(pipe.fileHandleForReading.fileDescriptor)"]]
+            let node = try withExtendedLifetime(pipe) { try self.read(flags, ["DQLITE_ID": "5"]).node }
+            #expect(node.secret == Array(Self.secret.utf8) && node.id == nil)
+        }
+    }
+
+    @Test func messagesDoNotShowSecret() throws {
+        let mistakes = [
+            ["DQLITE_SECRET": "0123456"], ["DQLITE_SECRET_FILE": Self.secret],
+            ["DQLITE_ADDRESS": "a:1 DQLITE_SECRET=\(Self.secret)/"], ["DQLITE_DATA": "a DQLITE_SECRET=\(Self.secret)"],
+        ]
+        for variables in mistakes { #expect(try !#require(self.problem([:], variables)).contains("0123456")) }
+        let warnings = try self.read([:], ["DQLITE_SECRET:\(Self.secret)": ""]).warnings
+        #expect(warnings.map(\.metadata) == [["dqlite.setting": "DQLITE_SECRET…"]])
+        let node = try self.read([:], ["DQLITE_SECRET": "zzzzzzzzzzzzzzzz"]).node
+        var text = "\(node) \(String(reflecting: node))"
+        dump(node, to: &text)
+        #expect(!text.contains("zzzz") && !text.contains("122, 122") && !text.contains("- 122\n"))
+    }
+
+    @Test func nodeWithDataIgnoresVariablesOfAnotherNode() throws {
+        try withTemporaryDirectory { path in
+            let directory = try DataDirectory(path: path)
+            try directory.setIdentity(nodeID: 1, address: "127.0.0.1:9001")
+            directory.unlock()
+            let strangers = [
+                ["DQLITE_ADDRESS": "a:1", "DQLITE_MEMBERS": "a:1,b:2"], ["DQLITE_MEMBERS": "a:1,b:2"],
+                ["DQLITE_MEMBERS": ""], ["DQLITE_MEMBER_COUNT": "3"], ["DQLITE_ID": "5"], ["DQLITE_ROLE": "primary"],
+            ]
+            for variables in strangers {
+                let settings = try self.read(
+                    ["data-dir": [path]], variables.merging(["DQLITE_SECRET": Self.secret]) { $1 })
+                #expect(settings.node.address == .hostname("127.0.0.1") && settings.node.start == .automatic)
+                #expect(settings.node.id == nil && settings.node.secret != nil && settings.warnings.count == 1)
+            }
+            let names = ["DQLITE_MEMBERS": "a:1", "DQLITE_MEMBER_COUNT": "3", "DQLITE_ADDRESS": "b:2"]
+            #expect(try self.read(["data-dir": [path], "address": ["127.0.0.1:9001"]], names).node.start == .automatic)
+            // Variables apply if they fit the node, or if the flags alone do not describe it.
+            let members = ["DQLITE_MEMBERS": "127.0.0.1:9001,b:2", "DQLITE_ID": "1"]
+            #expect(
+                try self.read(["data-dir": [path]], members).node.start == .members([.hostname("127.0.0.1"), Self.b]))
+            #expect(try self.read([:], ["DQLITE_DATA": path, "DQLITE_ADDRESS": "a:1"]).node.address == Self.a)
+            #expect(try self.read(["data-dir": [path + "/new"]], ["DQLITE_ADDRESS": "a:1"]).node.address == Self.a)
+            let moved = try DataDirectory(path: path)
+            try moved.setIdentity(nodeID: 1, address: "a:1")
+            moved.unlock()
+            #expect(try self.read(["data-dir": [path]], ["DQLITE_ADDRESS": "a:1"]).node.address == Self.a)
+        }
+    }
+}

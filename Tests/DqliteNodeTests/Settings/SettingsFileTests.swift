@@ -1,0 +1,77 @@
+import Foundation
+import Testing
+
+@testable import DqliteNode
+
+@Suite struct SettingsFileTests {
+    private static let secret = "0123456789abcdef="
+
+    private func read(_ data: Data, variables: [String: String] = [:]) throws -> NodeSettings {
+        try withTemporaryDirectory { path in
+            try data.write(to: URL(filePath: path + "/dqlite.conf"))
+            return try NodeSettings.program(flags: ["settings-file": [path + "/dqlite.conf"]], variables: variables)
+        }
+    }
+
+    private func read(_ text: String) throws -> NodeSettings { try self.read(Data(text.utf8)) }
+
+    @Test(arguments: [
+        "DQLITE_DATA=my data", "DQLITE_DATA = my data \r\n", "\u{FEFF}DQLITE_DATA=my data\n", "\tDQLITE_DATA=my data",
+        "export DQLITE_DATA='my data'", "DQLITE_DATA=\"my data\"", "DQLITE_DATA=my data # the \"volume\"",
+        "DQLITE_DATA=\"my data\" # it's mounted", "# One\r; Two\r\rdqlite_data=my data\r",
+        "DQLITE_DATA=old\nDQLITE_DATA=my data", "DQLITE_DATA=my data\u{A0}\nDQLITE_JOIN=",
+    ])
+    func linesHaveManySpellings(_ text: String) throws {
+        #expect(try self.read(text).node.dataDirectory == "my data")
+    }
+
+    @Test func numberSignInsideValueIsNoComment() throws {
+        #expect(try self.read("DQLITE_DATA=a#b").node.dataDirectory == "a#b")
+        #expect(try self.read("DQLITE_DATA='a #b'").node.dataDirectory == "a #b")
+    }
+
+    @Test func filesHaveSeveralEncodings() throws {
+        for encoding in [String.Encoding.utf16LittleEndian, .utf16BigEndian] {
+            let data = try #require("\u{FEFF}DQLITE_DATA=Bücher\r\n".data(using: encoding))
+            #expect(try self.read(data).node.dataDirectory == "Bücher")
+        }
+        #expect(try self.read(#require("# Bücher\nDQLITE_DATA=a".data(using: .isoLatin1))).node.dataDirectory == "a")
+        let error = #expect(throws: DqliteNodeError.self) {
+            try self.read(#require("DQLITE_DATA=Bücher".data(using: .isoLatin1)))
+        }
+        #expect(error?.message.hasSuffix("save the file as UTF-8") == true)
+    }
+
+    @Test func variablesOverrideFile() throws {
+        let file = Data("DQLITE_DATA=a\nDQLITE_ID=2".utf8)
+        let node = try self.read(file, variables: ["DQLITE_ID": "3"]).node
+        #expect(node.dataDirectory == "a" && node.id == 3)
+    }
+
+    @Test(arguments: [
+        secret, "DQLITE_SECRET \(secret)", "DQLITE_SECRET:\(secret)", "DQLITE_SECRET\(secret)", "SECRET=\(secret)",
+        "DQLITE_SECRETS=\(secret)", "DQLITE_ID=1 DQLITE_SECRET=\(secret)", "DQLITE_DATA=\"a", "DQLITE_DATA=\"a\" b",
+        "DQLITE_MEMBER=a:1", "DQLITE_ID=one", "DQLITE_SETTINGS_FILE=other", "DQLITE_SECRET_FILE=\(secret)",
+    ])
+    func errorsNameTheLineButNotTheSecret(_ line: String) throws {
+        let error = try #require(throws: DqliteNodeError.self) { try self.read("DQLITE_DATA=a\r\n\r\n\(line)\r\n") }
+        #expect(error.message.contains("dqlite.conf:3: ") && !error.message.contains("0123456789"))
+    }
+
+    /// Earlier versions made quotes and comments part of the value.
+    @Test func existingDirectoryAndSecretKeepWorking() throws {
+        try withTemporaryDirectory { path in
+            let line = "DQLITE_DATA=\(path)/data # volume"
+            #expect(try self.read(line).node.dataDirectory == path + "/data")
+            try FileManager.default.createDirectory(atPath: path + "/data # volume", withIntermediateDirectories: true)
+            let settings = try self.read(line)
+            #expect(settings.node.dataDirectory == path + "/data # volume" && settings.warnings.count == 1)
+        }
+        let quoted = try self.read("DQLITE_DATA=a\nDQLITE_SECRET=\"\(Self.secret)\"").node
+        #expect(quoted.secret == Array(Self.secret.utf8))
+        #expect(quoted.clusterSecret?.written == Array("\"\(Self.secret)\"".utf8))
+        for secret in ["'0123456789abcdef", "0123 #456789abcdef"] {
+            #expect(try self.read("DQLITE_DATA=a\nDQLITE_SECRET=\(secret)").node.secret == Array(secret.utf8))
+        }
+    }
+}
