@@ -1,0 +1,61 @@
+import Foundation
+import Testing
+
+@testable import DqliteNode
+
+/// Compares the manual with the code. To rewrite its table of settings, set `DQLITE_RECORD=1`.
+@Suite struct SettingsManualTests {
+    private static let root = URL(filePath: #filePath + "/../../../..").standardized
+    private static let manual = root.appending(path: "docs/settings.md")
+
+    private static var table: String {
+        var defaults = NodeSettings.program
+        defaults.node.storage.memory.bytes = nil
+        defaults.node.limits.memory.bytes = nil
+        let rows = Setting.all.filter { $0.form != .hidden }.map { setting in
+            let names = [setting.flag, setting.variable].compactMap { $0 }.map { "`\($0)`" }.joined(separator: "<br>")
+            let choices = setting.choices.isEmpty ? "" : " Values: \(setting.choices.joined(separator: ", "))."
+            let help = setting.help.replacing(/--[a-z-]+|DQLITE_[A-Z_=]+/) { "`\($0.output)`" }
+            let property = setting.property.map { "`\($0)`" } ?? ""
+            return "| \(names) | \(setting.show(defaults) ?? "") | \(help)\(choices) | \(property) |\n"
+        }
+        return "| Flag and variable | Default | Meaning | Property |\n| --- | --- | --- | --- |\n" + rows.joined()
+    }
+
+    @Test func tableListsAllSettings() throws {
+        let text = try String(contentsOf: Self.manual, encoding: .utf8)
+        let start = try #require(text.range(of: "| Flag and variable |")).lowerBound
+        let end = try #require(text[start...].range(of: "\n\n")).upperBound
+        let expected = text.replacingCharacters(in: start..<end, with: Self.table + "\n")
+        if ProcessInfo.processInfo.environment["DQLITE_RECORD"] == "1" {
+            return try expected.write(to: Self.manual, atomically: true, encoding: .utf8)
+        }
+        let isCurrent = text == expected
+        #expect(isCurrent, "the table in docs/settings.md is stale; set DQLITE_RECORD=1 to rewrite it")
+    }
+
+    @Test func manualListsAllMetrics() throws {
+        let sources = Self.root.appending(path: "Sources/DqliteNode").path(percentEncoded: false)
+        var labels: Set<Substring> = []
+        for file in try FileManager.default.subpathsOfDirectory(atPath: sources) where file.hasSuffix(".swift") {
+            let text = try String(contentsOfFile: sources + "/" + file, encoding: .utf8)
+            guard text.contains("import Metrics") else { continue }
+            labels.formUnion(text.matches(of: /label: "(dqlite_\w+)"/).map(\.1))
+        }
+        let listed = try String(contentsOf: Self.manual, encoding: .utf8).matches(of: /\| `(dqlite_\w+)` \|/).map(\.1)
+        #expect(!labels.isEmpty && labels == Set(listed))
+    }
+
+    @Test func manifestHasValidSettings() throws {
+        let text = try String(contentsOf: Self.root.appending(path: "docs/kubernetes.md"), encoding: .utf8)
+        for address in ["10.0.0.1", "fd00::1"] {
+            var variables = ["DQLITE_SECRET": "0123456789abcdef\n"]
+            for match in text.matches(of: /name: (DQLITE_\w+), value: "(.*)"/) {
+                variables[String(match.1)] = String(match.2).replacing("$(POD_IP)", with: address)
+            }
+            let settings = try NodeSettings.program(flags: [:], variables: variables)
+            try settings.node.validate()
+            #expect(settings.node.address.host == address && settings.memberCount == 3 && settings.warnings.isEmpty)
+        }
+    }
+}
