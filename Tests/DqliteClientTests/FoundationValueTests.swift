@@ -7,14 +7,14 @@ import Testing
 @testable import DqliteClient
 
 /// Returns the SQLite value that represents a Swift value in the database, or `nil` if the value cannot be stored.
-private func stored(_ value: some DqliteEncodable) -> DqliteValue? {
+func stored(_ value: some DqliteEncodable) -> DqliteValue? {
     var bindings = DqliteBindings()
     bindings.append(value)
     return bindings.problem == nil ? bindings.values.first : nil
 }
 
 /// Decodes a value as if a node had sent it.
-private func decoded<Decoded: DqliteDecodable>(_ value: Value, as: Decoded.Type = Decoded.self) throws -> Decoded {
+func decoded<Decoded: DqliteDecodable>(_ value: Value, as: Decoded.Type = Decoded.self) throws -> Decoded {
     try #require(try rows(RowsResponse(columns: ["c"], values: [value]), in: .protobuf).first).decode(Decoded.self)
 }
 

@@ -3,6 +3,8 @@ extension DqliteRecord where Self: Decodable {
     ///
     /// A property matches a column whose name differs only in case and underscores, such as `createdAt` and
     /// `created_at`. Every property needs a column, even if the property is optional. Further columns are ignored.
+    ///
+    /// Arrays, dictionaries, and nested structures are decoded from JSON, like ``DqliteJSON``.
     public init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
         let cells = row.remainingCells()
         do {
@@ -76,15 +78,18 @@ private struct RowContainer<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
 /// The decoder of a single value.
 private struct CellDecoder: Decoder, SingleValueDecodingContainer {
+    /// Signals that a type consists of several values, which a cell can contain only as JSON.
+    private struct NeedsJSON: Error {}
+
     let cell: DqliteCell
 
     var codingPath: [any CodingKey] { [] }
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
     func container<Key: CodingKey>(keyedBy _: Key.Type) throws -> KeyedDecodingContainer<Key> {
-        throw self.cell.mismatch(as: [String: Any].self)
+        throw NeedsJSON()
     }
-    func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw self.cell.mismatch(as: [Any].self) }
+    func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw NeedsJSON() }
     func singleValueContainer() -> any SingleValueDecodingContainer { self }
 
     func decodeNil() -> Bool { self.cell.dataType == .null }
@@ -96,6 +101,8 @@ private struct CellDecoder: Decoder, SingleValueDecodingContainer {
         }
         do {
             return try Value(from: self)
+        } catch is NeedsJSON {
+            return try self.cell.decodeJSON(type)
         } catch is DecodingError {
             // An enumeration throws this error if it has no such raw value.
             throw self.cell.mismatch(.outOfRange, as: type)

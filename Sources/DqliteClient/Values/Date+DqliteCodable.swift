@@ -17,11 +17,7 @@ import NIOCore
 extension Date: DqliteDecodable, DqliteEncodable {
     /// Encodes the date as TEXT in UTC. The statement fails if the year is not between 0 and 9999.
     public func encode(into bindings: inout DqliteBindings) {
-        guard let text = DateText.text(of: self.timeIntervalSinceReferenceDate) else {
-            bindings.appendUnencodable("the year of a date must be between 0 and 9999")
-            return
-        }
-        bindings.append(.text(text))
+        bindings.append(dateText: DateText.text(of: self.timeIntervalSinceReferenceDate))
     }
 
     /// Decodes TEXT that begins with `YYYY-MM-DD`. A space or `T` and a time may follow, as `HH:MM`, `HH:MM:SS`, or
@@ -35,12 +31,32 @@ extension Date: DqliteDecodable, DqliteEncodable {
     }
 }
 
+extension DqliteBindings {
+    /// Appends the text of a date, which is `nil` if the year is out of range.
+    mutating func append(dateText text: String?) {
+        guard let text else { return self.appendUnencodable("the year of a date must be between 0 and 9999") }
+        self.append(.text(text))
+    }
+}
+
 /// Converts between dates as text and seconds since the beginning of 2001.
-private enum DateText {
+enum DateText {
     /// Returns the text of a date, or `nil` if its year is not between 0 and 9999.
     static func text(of interval: Double) -> String? {
         guard abs(interval) < 1e12 else { return nil }
-        var (seconds, nanoseconds) = self.shortest(interval)
+        let (seconds, nanoseconds) = self.shortest(interval)
+        return self.text(seconds: seconds, nanoseconds: nanoseconds)
+    }
+
+    /// Returns the text of a date, or `nil` if its year is not between 0 and 9999.
+    ///
+    /// - Parameters:
+    ///   - decimals: The minimum number of decimal places.
+    ///   - separator: The character between the day and the time.
+    static func text(
+        seconds: Int64, nanoseconds: Int64 = 0, decimals: Int = 0, separator: Unicode.Scalar = " "
+    ) -> String? {
+        var (seconds, nanoseconds) = (seconds, nanoseconds)
         let day = seconds.quotient(by: 86400)
         seconds -= day * 86400
         let date = self.date(ofDay: day)
@@ -64,15 +80,15 @@ private enum DateText {
             append(date.month, digits: 2)
             append(UInt8(ascii: "-"))
             append(date.day, digits: 2)
-            append(UInt8(ascii: " "))
+            append(UInt8(ascii: separator))
             append(seconds / 3600, digits: 2)
             append(UInt8(ascii: ":"))
             append(seconds / 60 % 60, digits: 2)
             append(UInt8(ascii: ":"))
             append(seconds % 60, digits: 2)
-            if nanoseconds > 0 {
+            if nanoseconds > 0 || decimals > 0 {
                 var digits = 9
-                while nanoseconds % 10 == 0 {
+                while nanoseconds % 10 == 0, digits > decimals {
                     nanoseconds /= 10
                     digits -= 1
                 }
@@ -177,7 +193,7 @@ private enum DateText {
 
     private static func isLeap(_ year: Int64) -> Bool { year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) }
 
-    private static func length(ofMonth month: Int64, in year: Int64) -> Int64 {
+    static func length(ofMonth month: Int64, in year: Int64) -> Int64 {
         switch month {
         case 2: self.isLeap(year) ? 29 : 28
         case 4, 6, 9, 11: 30
@@ -186,13 +202,13 @@ private enum DateText {
     }
 
     /// Returns the first day of a month, as the number of days since January 1, 2001.
-    private static func firstDay(ofMonth month: Int64, in year: Int64) -> Int64 {
+    static func firstDay(ofMonth month: Int64, in year: Int64) -> Int64 {
         let years = year - 2001
         let leapDays = years.quotient(by: 4) - years.quotient(by: 100) + years.quotient(by: 400)
         return (1..<month).reduce(years * 365 + leapDays) { $0 + self.length(ofMonth: $1, in: year) }
     }
 
-    private static func date(ofDay day: Int64) -> (year: Int64, month: Int64, day: Int64) {
+    static func date(ofDay day: Int64) -> (year: Int64, month: Int64, day: Int64) {
         let cycle = day.quotient(by: 146_097)
         var rest = day - cycle * 146_097
         // The last century of a cycle, and the last year of four, are one day longer than the others.
@@ -214,7 +230,7 @@ private enum DateText {
 
 extension Int64 {
     /// Returns the quotient, rounded down.
-    fileprivate func quotient(by divisor: Int64) -> Int64 {
+    func quotient(by divisor: Int64) -> Int64 {
         self >= 0 ? self / divisor : (self + 1) / divisor - 1
     }
 }

@@ -45,6 +45,8 @@ public struct DqliteDecodingError: Error, Hashable, Sendable, CustomStringConver
     public var file: String
     /// The line of the call that decodes the value.
     public var line: Int
+    /// Why the value is invalid, or `nil` if the code says enough.
+    var reason: String?
 
     public init(
         _ code: Code, columnName: String, columnIndex: Int, targetType: String, valueType: DqliteDataType?,
@@ -74,6 +76,6 @@ public struct DqliteDecodingError: Error, Hashable, Sendable, CustomStringConver
             case .columnCountMismatch: "the row has \(self.columnIndex) columns, too few for \(self.targetType)"
             case .invalidRecord: "the row is not a valid \(self.targetType)"
             }
-        return "\(problem) (\(self.file):\(self.line))"
+        return "\(problem)\(self.reason.map { ": \($0)" } ?? "") (\(self.file):\(self.line))"
     }
 }

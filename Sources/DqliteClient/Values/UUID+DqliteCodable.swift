@@ -31,8 +31,12 @@ extension UUID: DqliteDecodable, DqliteEncodable {
         bindings.append(.text(text))
     }
 
-    /// Decodes TEXT with 36 characters, in lowercase or uppercase.
+    /// Decodes TEXT with 36 characters, in lowercase or uppercase, or a BLOB with 16 bytes.
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> UUID {
+        if case .blob(let range) = cell.content {
+            guard range.count == 16 else { throw cell.mismatch(.outOfRange, as: UUID.self) }
+            return cell.row.memory.withBytes(in: range) { UUID(uuid: $0.loadUnaligned(as: uuid_t.self)) }
+        }
         guard case .text(let range) = cell.content else { throw cell.mismatch(as: UUID.self) }
         guard let uuid = cell.row.memory.withBytes(in: range, { Self.parse($0) }) else {
             throw cell.mismatch(.outOfRange, as: UUID.self)
