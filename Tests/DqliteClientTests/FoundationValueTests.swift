@@ -139,7 +139,7 @@ private func decoded(_ text: String) throws -> Date { try decoded(.text(text)) }
     @Test func listBecomesSingleParameter() throws {
         let ids = [3, 5]
         let query: DqliteQuery = "SELECT title FROM book WHERE id IN \(list: ids) AND year = \(7)"
-        #expect(query.sql == "SELECT title FROM book WHERE id IN (SELECT value FROM json_each(?)) AND year = ?")
+        #expect(query.sql == "SELECT title FROM book WHERE id IN (SELECT +value FROM json_each(?)) AND year = ?")
         #expect(query.bindings.values == [.text("[3,5]"), .integer(7)])
 
         func text<Element: DqliteEncodable>(_ list: [Element]) -> DqliteValue? {

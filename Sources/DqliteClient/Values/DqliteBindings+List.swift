@@ -1,9 +1,10 @@
 extension DqliteBindings {
-    /// Appends the values of a list as a single parameter, for `IN (SELECT value FROM json_each(?))`.
+    /// Appends the values of a list as a single parameter, for `IN (SELECT +value FROM json_each(?))`.
     ///
     /// The SQL does not depend on the number of values, so the node can reuse the compiled statement. The list can be
     /// empty. The parameter is a JSON array, so the statement fails if the list contains a BLOB, or text with a NUL
-    /// character.
+    /// character, and some versions of SQLite round its REAL values. ``DqliteQuery/append(list:)`` has none of these
+    /// restrictions.
     public mutating func append(list: some Sequence<some DqliteEncodable>) {
         var elements = DqliteBindings()
         for element in list { elements.append(element) }
@@ -27,21 +28,6 @@ extension DqliteBindings {
         } else {
             self.append(.text(json + "]"))
         }
-    }
-}
-
-extension DqliteQuery.StringInterpolation {
-    /// Appends a list of values for the operator IN. The list is a single parameter, so the SQL does not depend on the
-    /// number of values.
-    ///
-    /// ```swift
-    /// let books = try await client.query("SELECT title FROM book WHERE id IN \(list: ids)")
-    /// ```
-    public mutating func appendInterpolation(list: some Sequence<some DqliteEncodable>) {
-        self.appendLiteral("(SELECT value FROM json_each(")
-        self.appendParameter()
-        self.appendLiteral("))")
-        self.bindings.append(list: list)
     }
 }
 

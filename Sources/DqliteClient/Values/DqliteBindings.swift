@@ -31,6 +31,14 @@ public struct DqliteBindings: Hashable, Sendable {
         if added != 1 { self.note("parameter \(count + 1) encoded itself as \(added) values instead of one") }
     }
 
+    /// Appends the values of other bindings, and keeps the reason why they cannot be sent.
+    ///
+    /// - Parameter source: The origin of the values, for the error message.
+    mutating func append(contentsOf other: DqliteBindings, from source: String) {
+        if let problem = other.problem { self.note("in \(source): \(problem)") }
+        self.values += other.values
+    }
+
     /// Records why the statement cannot be sent. Only the first reason is kept.
     mutating func note(_ problem: String) { self.problem = self.problem ?? problem }
 

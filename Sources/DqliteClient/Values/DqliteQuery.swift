@@ -6,6 +6,11 @@
 /// let query: DqliteQuery = "SELECT name FROM authors WHERE id = \(id)"
 /// // query.sql is "SELECT name FROM authors WHERE id = ?".
 /// ```
+/// An interpolated query is a fragment. It contributes its SQL and its parameters:
+/// ```swift
+/// let filter: DqliteQuery = "year > \(year)"
+/// let query: DqliteQuery = "SELECT title FROM book WHERE \(filter) LIMIT \(count)"
+/// ```
 public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation {
     /// The SQL, with a `?` for each parameter.
     public var sql: String
@@ -37,30 +42,44 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
 
     public init(stringInterpolation interpolation: StringInterpolation) {
         self.init(unsafeSQL: interpolation.sql, bindings: interpolation.bindings)
+        if interpolation.hasWritingFragment { self.markAsWriting() }
     }
 
     /// Builds a query from a string literal with interpolated values.
     public struct StringInterpolation: StringInterpolationProtocol, Sendable {
         var sql = ""
         var bindings = DqliteBindings()
-        private var scanner = SQLScanner()
+        /// Whether a fragment has declared that it is not read-only.
+        var hasWritingFragment = false
+        /// Whether the SQL ends with a list that must be alone in its parentheses.
+        var endsWithList = false
+        private(set) var scanner = SQLScanner()
 
         public init(literalCapacity: Int, interpolationCount: Int) {
             self.sql.reserveCapacity(literalCapacity + interpolationCount)
         }
 
         public mutating func appendLiteral(_ literal: String) {
+            if self.endsWithList, let next = literal.first(where: { !$0.isWhitespace }) {
+                if next == "," { self.bindings.note(ListPosition.notAlone) }
+                self.endsWithList = false
+            }
             self.sql.append(literal)
             self.scanner.scan(literal)
         }
 
         mutating func appendParameter() {
+            self.checkPlaceOfParameter()
+            self.sql.append("?")
+            self.scanner.scan(UInt8(ascii: "?"))
+        }
+
+        mutating func checkPlaceOfParameter() {
             if self.scanner.isInText {
                 self.bindings.note(
                     "parameter \(self.bindings.count + 1) is inside quotes or a comment, where SQLite does not allow "
                         + "parameters; remove the quotes")
             }
-            self.sql.append("?")
         }
 
         /// Appends a parameter.
@@ -75,10 +94,7 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
             self.bindings.append(value)
         }
 
-        /// Appends SQL unchanged. Use this for the names of tables and columns, which cannot be parameters.
-        public mutating func appendInterpolation(unescaped sql: String) {
-            self.sql.append(sql)
-            self.scanner.scan(sql)
-        }
+        /// Appends SQL unchanged. Never pass untrusted text. For a name, use ``appendInterpolation(identifier:)``.
+        public mutating func appendInterpolation(unescaped sql: String) { self.appendLiteral(sql) }
     }
 }

@@ -22,6 +22,12 @@ package struct SQLScanner: Hashable, Sendable {
     /// Whether the scanner is inside a string, a quoted name, or a comment.
     package var isInText: Bool { self.place != .code }
 
+    /// Whether the scanner is inside a comment.
+    var isInComment: Bool { self.place == .lineComment || self.place == .blockComment }
+
+    /// Whether the scanner is inside a comment that ends with the line.
+    var isInLineComment: Bool { self.place == .lineComment }
+
     mutating func scan(_ text: String) {
         for byte in text.utf8 { self.scan(byte) }
     }
@@ -58,6 +64,33 @@ package struct SQLScanner: Hashable, Sendable {
             }
         }
         self.last = byte
+    }
+
+    /// Returns the words and punctuation marks of the text, in lowercase and without comments. A parameter is one word,
+    /// and a string or quoted name is represented by its first quote.
+    static func tokens(of text: String) -> [String] {
+        var scanner = SQLScanner()
+        var tokens: [[UInt8]] = []
+        var isInWord = false
+        for byte in text.utf8 {
+            let wasInText = scanner.isInText
+            scanner.scan(byte)
+            if wasInText { continue }
+            switch byte {
+            case _ where scanner.isInComment:
+                // The last token was the first character of the comment.
+                tokens.removeLast()
+            case UInt8(ascii: " "), 9...13: isInWord = false
+            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"), UInt8(ascii: "_"),
+                UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "$"), 0x80...:
+                if isInWord { tokens[tokens.count - 1].append(byte) } else { tokens.append([byte]) }
+                isInWord = true
+            default:
+                tokens.append([byte])
+                isInWord = "?:@".utf8.contains(byte)
+            }
+        }
+        return tokens.map { String(decoding: $0, as: UTF8.self).lowercased() }
     }
 
     /// Returns `true` if the text contains the word, ignoring case. Also finds the word in strings and comments.

@@ -1,0 +1,92 @@
+extension DqliteQuery {
+    /// Appends a space and a fragment with its parameters.
+    ///
+    /// ```swift
+    /// var query: DqliteQuery = "SELECT title FROM book"
+    /// if let year { query.append("WHERE year = \(year)") }
+    /// ```
+    /// The fragment may change what the statement does, so this discards an ``isReadOnly`` of `true`.
+    public mutating func append(_ fragment: DqliteQuery) {
+        var result = StringInterpolation(literalCapacity: self.sql.utf8.count, interpolationCount: 1)
+        result.appendLiteral(self.sql)
+        result.bindings = self.bindings
+        result.hasWritingFragment = self.isReadOnly == false
+        if !self.sql.isEmpty { result.appendLiteral(result.scanner.isInLineComment ? "\n" : " ") }
+        result.appendInterpolation(fragment)
+        self = DqliteQuery(stringInterpolation: result)
+    }
+
+    /// Prevents the client from repeating the query, even if its SQL looks like a read.
+    mutating func markAsWriting() {
+        // `isReadOnly` must be `nil` for a statement that ends a transaction.
+        if !SQLScanner.mayCommit(self.sql) { self.isReadOnly = false }
+    }
+}
+
+extension Sequence<DqliteQuery> {
+    /// Returns the fragments with a separator between them, such as `" AND "` or `", "`.
+    ///
+    /// This adds no parentheses. The result is empty if there are no fragments.
+    public func joined(separator: DqliteQuery) -> DqliteQuery {
+        var result = DqliteQuery.StringInterpolation(literalCapacity: 0, interpolationCount: 0)
+        for (index, fragment) in self.enumerated() {
+            if index > 0 { result.appendInterpolation(separator) }
+            result.appendInterpolation(fragment)
+        }
+        return DqliteQuery(stringInterpolation: result)
+    }
+}
+
+extension DqliteQuery.StringInterpolation {
+    /// Appends the SQL and the parameters of a fragment.
+    ///
+    /// The statement fails unless the fragment has a plain `?` for each of its values, and closes its quotes and block
+    /// comments. The client determines from the whole SQL whether it only reads, unless ``DqliteQuery/isReadOnly`` is
+    /// `false` for a fragment.
+    @_disfavoredOverload  // An interpolated string literal must remain a parameter.
+    public mutating func appendInterpolation(_ fragment: DqliteQuery) {
+        if self.scanner.isInText { self.bindings.note("a fragment is inside quotes or a comment; remove the quotes") }
+        self.bindings.append(contentsOf: fragment.bindings, from: "a fragment")
+        let parameters = SQLScanner.tokens(of: fragment.sql).filter { "?:@$".utf8.contains($0.utf8.first!) }
+        if parameters.contains(where: { $0 != "?" }) {
+            self.bindings.note("a fragment has a numbered or named parameter; interpolate the value, or use a plain ?")
+        } else if parameters.count != fragment.bindings.count {
+            self.bindings.note("a fragment has \(parameters.count) parameters, but \(fragment.bindings.count) values")
+        }
+        // Two fragments must not combine into the start of a comment, as in `5 -` and `-1`.
+        if let last = self.sql.utf8.last, let first = fragment.sql.utf8.first,
+            SQLScanner(String(decoding: [last, first], as: UTF8.self)).isInComment
+        {
+            self.appendLiteral(" ")
+        }
+        self.appendSQL(of: fragment)
+        if self.scanner.isInLineComment { self.appendLiteral("\n") }
+        if self.scanner.isInText { self.bindings.note("a fragment ends inside quotes or a comment; close them") }
+        if fragment.isReadOnly == false { self.hasWritingFragment = true }
+    }
+
+    /// Appends the name of a table or column, which cannot be a parameter. The name is quoted, so it never becomes
+    /// other SQL.
+    public mutating func appendInterpolation(identifier name: some StringProtocol) {
+        if self.scanner.isInText {
+            self.bindings.note("an identifier is inside quotes or a comment; remove the quotes")
+        }
+        if name.utf8.contains(0) { self.bindings.note("an identifier cannot contain a NUL character") }
+        // SQLite treats an unknown name in double quotes as a string, but reports an unknown name in backticks.
+        self.appendLiteral(name.quoted(with: "`"))
+    }
+}
+
+extension StringProtocol {
+    /// Returns the text between two quotes, with each quote in it doubled.
+    func quoted(with quote: Unicode.Scalar) -> String {
+        var result = String.UnicodeScalarView([quote])
+        // A quote that is followed by a combining mark is not a `Character` of its own.
+        for scalar in self.unicodeScalars {
+            if scalar == quote { result.append(quote) }
+            result.append(scalar)
+        }
+        result.append(quote)
+        return String(result)
+    }
+}
