@@ -28,13 +28,16 @@ struct SwiftGuideTests {
         CREATE VIRTUAL TABLE search USING fts5 (title);
         """
 
-    private func withDatabase(_ body: (DqliteClient) async throws -> Void) async throws {
-        let rows = """
+    private static let setup = DqliteMigration(
+        "1",
+        sql: schema + """
             INSERT INTO book (title, year) VALUES ('Ubik', 1969), ('Emma', 1815), ('Solaris', 1961);
             INSERT INTO item (id, stock) VALUES (1, 5);
             INSERT INTO search VALUES ('Flann O''Brien'), ('Ubik');
-            """
-        let migrations = DqliteMigrations([DqliteMigration("1", sql: Self.schema + rows)])
+            """)
+
+    private func withDatabase(_ body: (DqliteClient) async throws -> Void) async throws {
+        let migrations = DqliteMigrations([Self.setup])
         try await DqliteTestCluster.with(nodes: 1, migrations: migrations) { try await body($1) }
     }
 
@@ -211,7 +214,7 @@ struct SwiftGuideTests {
             ).value
             #expect(joined == date)
 
-            try await database.withTransaction { try await $0.execute(DqliteQuery(unsafeSQL: conversion)) }
+            try await database.migrate(DqliteMigrations([Self.setup, DqliteMigration("2", sql: conversion)]))
             let count: DqliteQuery = "SELECT count(*) FROM player WHERE"
             let same: DqliteQuery = "\(count) id = \(uuid) AND joined = \(date) AND birthday = \(day)"
             #expect(try await database.value(same, as: Int.self) == 3)
