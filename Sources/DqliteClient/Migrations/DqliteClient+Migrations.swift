@@ -12,6 +12,7 @@ extension DqliteClient {
     /// that refer to it. Instead, the migration fails if any foreign key is violated at its end.
     ///
     /// A database may have more migrations than the program, because a newer version of the program has added them.
+    /// For a database that another tool has migrated, see ``DqliteMigrations/assumingApplied(through:)``.
     ///
     /// - Parameters:
     ///   - migrations: The migrations, for example `Migrations.all`.
@@ -24,33 +25,38 @@ extension DqliteClient {
     ) async throws(DqliteError) {
         do throws(DqliteError) {
             var attempts = try self.begin(DqliteCallOptions(timeout: timeout))
-            // Usually, there is nothing to apply. Check this without acquiring the write lock. Before the first
-            // migration, the query fails because the table does not exist.
-            if let applied = try? await self.applied(in: self, until: attempts.deadline),
-                try migrations.next(after: applied) == nil
+            var plan = try MigrationPlan(migrations)
+            // Usually, there is nothing to apply. Check this without acquiring the write lock.
+            if let history = try? await MigrationHistory(of: self, options: self.options(until: attempts.deadline)),
+                try plan.next(after: history) == nil
             {
                 return
             }
-            while let migration = try await self.applyNext(of: migrations, &attempts) {
-                self.logger.debug("Applied a migration", metadata: ["name": "\(migration.name)"])
+            while let step = try await self.runNextStep(of: plan, &attempts) {
+                plan.finished(step)
+                let names: Logger.Metadata = ["name": "\(step.migrations[step.migrations.count - 1].name)"]
+                switch step.kind {
+                case .apply: self.logger.debug("Applied a migration", metadata: names)
+                case .applyLate: self.logger.warning("Applied a migration after later ones", metadata: names)
+                case .record: self.logger.notice("Recorded the migrations of an imported database", metadata: names)
+                }
             }
         } catch {
             throw error.at(file: file, line: line)
         }
     }
 
-    /// Applies the next migration and returns it, or returns `nil` if there is none.
-    private func applyNext(
-        of migrations: DqliteMigrations, _ attempts: inout Attempts
-    ) async throws(DqliteError) -> DqliteMigration? {
+    /// Runs the next step and returns it, or returns `nil` if there is none.
+    private func runNextStep(
+        of plan: MigrationPlan, _ attempts: inout Attempts
+    ) async throws(DqliteError) -> MigrationPlan.Step? {
         while true {
             let session = try await self.openSession(&attempts)
             defer { withExtendedLifetime(session) {} }
             do throws(DqliteError) {
-                let migration = try await self.applyNext(
-                    of: migrations, on: session.connection, until: attempts.deadline)
+                let step = try await self.runNextStep(of: plan, on: session.connection, until: attempts.deadline)
                 await session.connection.close()
-                return migration
+                return step
             } catch {
                 self.note(error, session.leader)
                 await session.connection.close()
@@ -61,29 +67,23 @@ extension DqliteClient {
         }
     }
 
-    private func applyNext(
-        of migrations: DqliteMigrations, on connection: DqliteConnection, until deadline: NIODeadline
-    ) async throws(DqliteError) -> DqliteMigration? {
+    private func runNextStep(
+        of plan: MigrationPlan, on connection: DqliteConnection, until deadline: NIODeadline
+    ) async throws(DqliteError) -> MigrationPlan.Step? {
         // SQLite ignores this PRAGMA inside a transaction. The setting lasts until the session ends.
         try await connection.execute("PRAGMA foreign_keys = OFF")
         do {
             return try await connection.withTransaction(options: self.options(until: deadline)) { transaction in
-                try await transaction.execute(
-                    """
-                    CREATE TABLE IF NOT EXISTS dqlite_migration (
-                        position INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, checksum TEXT NOT NULL,
-                        applied TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP
-                    )
-                    """)
-                let applied = try await self.applied(in: transaction, until: deadline)
-                guard let next = try migrations.next(after: applied) else { return nil }
-                try await self.apply(next, in: transaction, until: deadline)
-                try await transaction.execute(
-                    """
-                    INSERT INTO dqlite_migration (position, name, checksum)
-                    VALUES (\(applied.count + 1), \(next.name), \(next.checksum))
-                    """)
-                return next
+                var history = try await MigrationHistory(of: transaction, options: self.options(until: deadline))
+                guard let step = try plan.next(after: history) else { return nil }
+                try await history.createTable(in: transaction)
+                for migration in step.migrations {
+                    if step.kind != .record {
+                        try await self.apply(migration, in: transaction, until: deadline)
+                    }
+                    try await history.record(migration, in: transaction)
+                }
+                return step
             }
         } catch {
             throw error as? DqliteError ?? DqliteError(.cancelled, underlyingError: error)
@@ -93,17 +93,26 @@ extension DqliteClient {
     private func apply(
         _ migration: DqliteMigration, in transaction: DqliteTransaction, until deadline: NIODeadline
     ) async throws(DqliteError) {
-        let options = self.options(until: deadline)
         do throws(DqliteError) {
-            try await transaction.execute(DqliteQuery(unsafeSQL: migration.sql), options: options)
-            let violation = try await transaction.optionalRecord(
-                #"SELECT "table", rowid, parent FROM pragma_foreign_key_check LIMIT 1"#, as: ForeignKeyViolation.self,
-                options: options)
-            if let violation {
-                let row = violation.rowID.map { "row \($0)" } ?? "a row"
-                throw DqliteError(
-                    .invalidMigration,
-                    message: "\(row) of \(violation.table) would refer to a missing row of \(violation.parent)")
+            for batch in MigrationBatches.split(migration.sql) {
+                try await transaction.execute(DqliteQuery(unsafeSQL: batch), options: self.options(until: deadline))
+            }
+            do throws(DqliteError) {
+                try await self.checkForeignKeys(of: nil, in: transaction, until: deadline)
+            } catch {
+                guard error.isForeignKeyMismatch else { throw error }
+                // SQLite accepts a key whose parent columns are not unique, but cannot check its table.
+                self.logger.warning(
+                    "A migration leaves a foreign key that cannot be checked",
+                    metadata: ["name": "\(migration.name)", "error": "\(error.message ?? "")"])
+                let tables = try await MigrationHistory.tables(of: transaction, options: self.options(until: deadline))
+                for table in tables {
+                    do throws(DqliteError) {
+                        try await self.checkForeignKeys(of: table, in: transaction, until: deadline)
+                    } catch {
+                        guard error.isForeignKeyMismatch else { throw error }
+                    }
+                }
             }
         } catch {
             throw DqliteError(
@@ -112,27 +121,23 @@ extension DqliteClient {
         }
     }
 
-    private func applied(
-        in database: some DqliteQueryable, until deadline: NIODeadline
-    ) async throws(DqliteError) -> [AppliedMigration] {
-        try await database.records(
-            "SELECT name, checksum FROM dqlite_migration ORDER BY position", options: self.options(until: deadline)
-        ).collect()
+    /// Throws if a row of the table, or of any table if it is `nil`, refers to a missing row.
+    private func checkForeignKeys(
+        of table: String?, in transaction: DqliteTransaction, until deadline: NIODeadline
+    ) async throws(DqliteError) {
+        var query: DqliteQuery = #"SELECT "table", rowid, parent FROM pragma_foreign_key_check LIMIT 1"#
+        if let table { query = #"SELECT "table", rowid, parent FROM pragma_foreign_key_check(\#(table)) LIMIT 1"# }
+        let violation = try await transaction.optionalRecord(
+            query, as: ForeignKeyViolation.self, options: self.options(until: deadline))
+        guard let violation else { return }
+        let row = violation.rowID.map { "row \($0)" } ?? "a row"
+        throw DqliteError(
+            .invalidMigration,
+            message: "\(row) of \(violation.table) would refer to a missing row of \(violation.parent)")
     }
 
     private func options(until deadline: NIODeadline) -> DqliteCallOptions {
         DqliteCallOptions(timeout: .nanoseconds(max(1_000_000, (deadline - self.now).nanoseconds)))
-    }
-}
-
-/// A migration that is recorded in the table `dqlite_migration`.
-struct AppliedMigration: DqliteRecord {
-    var name: String
-    var checksum: String
-
-    init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
-        self.name = try row.decode()
-        self.checksum = try row.decode()
     }
 }
 
@@ -149,26 +154,6 @@ private struct ForeignKeyViolation: DqliteRecord {
     }
 }
 
-extension DqliteMigrations {
-    /// Returns the first migration that has not been applied to the database, or `nil` if all have been applied.
-    ///
-    /// - Throws: ``DqliteError`` if the applied migrations differ from those of the program.
-    fileprivate func next(after applied: [AppliedMigration]) throws(DqliteError) -> DqliteMigration? {
-        for (migration, applied) in zip(self.migrations, applied) {
-            guard migration.name == applied.name else {
-                throw DqliteError(
-                    .invalidMigration,
-                    message: "the database has applied migration \(applied.name) instead of \(migration.name); do not "
-                        + "rename, remove, or reorder applied migrations, and give new ones names that sort last")
-            }
-            guard migration.checksum == applied.checksum else {
-                throw DqliteError(
-                    .invalidMigration,
-                    message:
-                        "migration \(migration.name) has changed since it was applied; restore it, and put the change "
-                        + "into a new migration")
-            }
-        }
-        return self.migrations.dropFirst(applied.count).first
-    }
+extension DqliteError {
+    fileprivate var isForeignKeyMismatch: Bool { self.message?.hasPrefix("foreign key mismatch") == true }
 }

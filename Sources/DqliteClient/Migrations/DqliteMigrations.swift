@@ -1,9 +1,28 @@
 /// A change to a database's schema or data, as SQL.
 public struct DqliteMigration: Hashable, Sendable {
-    /// The name, which identifies the migration. For a file, it is the file's name without the extension.
+    /// When a migration is applied.
+    public struct Schedule: Hashable, Sendable {
+        private enum Value { case inOrder, whenMissing, whenChanged }
+
+        private let value: Value
+
+        /// Once, and before all later migrations. It is an error if a database has a later migration but not this one.
+        public static let inOrder = Schedule(value: .inOrder)
+        /// Once, even if the database already has later migrations.
+        public static let whenMissing = Schedule(value: .whenMissing)
+        /// Whenever its checksum differs from the recorded one, unless the database has more migrations than
+        /// the program.
+        public static let whenChanged = Schedule(value: .whenChanged)
+    }
+
+    /// The name, which identifies the migration. For a file, it is the file's name without the extension, or the name
+    /// of the migration's own folder.
     public var name: String
-    /// One or more statements, without parameters. They must not return rows, or begin or end a transaction.
-    public var sql: String
+    /// One or more statements, without parameters. They must not begin or end a transaction.
+    public var sql: String { didSet { self.declaredChecksum = nil } }
+    /// When the migration is applied.
+    public var schedule = Schedule.inOrder
+    private var declaredChecksum: String?
 
     /// Creates a migration.
     public init(_ name: String, sql: String) {
@@ -11,11 +30,34 @@ public struct DqliteMigration: Hashable, Sendable {
         self.sql = sql
     }
 
-    /// The hash of ``sql`` that the database records. It ignores carriage returns, which Git may add or remove.
-    public var checksum: String {
+    /// Creates a migration with a checksum or a schedule.
+    ///
+    /// - Parameters:
+    ///   - name: The name, which identifies the migration.
+    ///   - checksum: The checksum to record, or `nil` for that of `sql`. The generator passes the checksum of the file
+    ///     if `sql` is only a part of it.
+    ///   - schedule: When the migration is applied.
+    ///   - sql: The statements.
+    public init(_ name: String, checksum: String? = nil, schedule: Schedule = .inOrder, sql: String) {
+        self.init(name, sql: sql)
+        self.declaredChecksum = checksum
+        self.schedule = schedule
+    }
+
+    /// The checksum that the database records. Unless the initializer received another one, it is a hash of ``sql``
+    /// that ignores carriage returns, which Git may add or remove.
+    public var checksum: String { self.declaredChecksum ?? Self.hash(self.sql) }
+
+    /// The checksum that earlier versions recorded if the file was in an encoding such as Windows-1252, and has since
+    /// been converted to UTF-8. They read each character beyond ASCII as U+FFFD.
+    var checksumBeforeConversion: String {
+        Self.hash(String(String.UnicodeScalarView(self.sql.unicodeScalars.map { $0.isASCII ? $0 : "\u{fffd}" })))
+    }
+
+    private static func hash(_ text: String) -> String {
         // FNV-1a. The checksum only detects mistakes, so it does not need a cryptographic hash.
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-        for byte in self.sql.utf8 where byte != UInt8(ascii: "\r") {
+        for byte in text.utf8 where byte != UInt8(ascii: "\r") {
             hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3
         }
         let digits = String(hash, radix: 16)
@@ -38,10 +80,29 @@ public struct DqliteMigrations: Hashable, Sendable {
     public var migrations: [DqliteMigration]
     /// The schema after all migrations, for ``DqliteQueryable/verifySchema(_:options:file:line:)``.
     public var schema: DqliteSchema
+    /// The name of the last migration that an imported database already has, or `nil` if there is no such database.
+    private(set) var lastImported: String?
 
     /// Creates a value with the given migrations.
     public init(_ migrations: [DqliteMigration], schema: DqliteSchema = DqliteSchema([])) {
         self.migrations = migrations
         self.schema = schema
+    }
+
+    /// Returns these migrations for a database that another tool has migrated, and that you have imported.
+    ///
+    /// If the database has no record of migrations, but has a table that the migrations up to `name` mention, `migrate`
+    /// records these migrations as applied without running them. Any other database, such as a new one, gets all
+    /// migrations. The call can therefore stay in your program:
+    /// ```swift
+    /// try await client.migrate(Migrations.all.assumingApplied(through: "0007_add_tags"))
+    /// ```
+    ///
+    /// - Parameter name: The name of the last migration that the other tool has applied. If no migration has this name,
+    ///   `migrate` throws ``DqliteError/Code-swift.struct/invalidMigration``.
+    public func assumingApplied(through name: String) -> DqliteMigrations {
+        var migrations = self
+        migrations.lastImported = name
+        return migrations
     }
 }

@@ -1,0 +1,105 @@
+/// Decides what a call of `migrate` does next.
+struct MigrationPlan {
+    /// The work of one transaction.
+    struct Step {
+        enum Kind {
+            case apply
+            /// Apply a migration although the database has later ones.
+            case applyLate
+            /// Record migrations without running them.
+            case record
+        }
+
+        var kind: Kind
+        /// At least one migration.
+        var migrations: [DqliteMigration]
+    }
+
+    private let migrations: [DqliteMigration]
+    /// The migrations that an imported database already has.
+    private var imported: [DqliteMigration] = []
+    /// The migrations that this call has applied. Two programs with different texts for a migration would otherwise
+    /// take turns to apply it forever.
+    private var finished: Set<String> = []
+
+    init(_ list: DqliteMigrations) throws(DqliteError) {
+        // Compute each checksum only once.
+        self.migrations = list.migrations.map {
+            DqliteMigration($0.name, checksum: $0.checksum, schedule: $0.schedule, sql: $0.sql)
+        }
+        var names: Set<String> = []
+        if let repeated = self.migrations.first(where: { !names.insert($0.name).inserted }) {
+            throw DqliteError(
+                .invalidMigration, message: "two migrations are named \(repeated.name); rename one of them")
+        }
+        guard let name = list.lastImported else { return }
+        guard let last = self.migrations.firstIndex(where: { $0.name == name }) else {
+            let similar = self.migrations.first { $0.name.hasPrefix(name) || name.hasPrefix($0.name) }
+            throw DqliteError(
+                .invalidMigration,
+                message: "assumingApplied(through:) names \(name), but no migration has this name"
+                    + (similar.map { "; did you mean \($0.name)?" } ?? ""))
+        }
+        self.imported = Array(self.migrations[...last])
+    }
+
+    mutating func finished(_ step: Step) { self.finished.formUnion(step.migrations.map(\.name)) }
+
+    /// Returns the next step, or `nil` if the database has all migrations.
+    ///
+    /// - Throws: ``DqliteError`` if the applied migrations differ from those of the program.
+    func next(after history: MigrationHistory) throws(DqliteError) -> Step? {
+        if self.isImported(history) { return Step(kind: .record, migrations: self.imported) }
+        let orderedNames = Set(history.ordered.map(\.name))
+        var rest = history.ordered[...]
+        var steps: [Step] = []
+        for migration in self.migrations {
+            if migration.schedule == .whenChanged, !orderedNames.contains(migration.name) {
+                guard history.unordered[migration.name] != migration.checksum, !self.finished.contains(migration.name)
+                else { continue }
+                steps.append(Step(kind: .apply, migrations: [migration]))
+            } else if let checksum = history.unordered[migration.name] {
+                try Self.check(migration, checksum)
+            } else if let applied = rest.first {
+                if applied.name == migration.name {
+                    try Self.check(migration, rest.removeFirst().checksum)
+                } else if migration.schedule == .whenMissing, !orderedNames.contains(migration.name) {
+                    steps.append(Step(kind: .applyLate, migrations: [migration]))
+                } else {
+                    throw DqliteError(
+                        .invalidMigration,
+                        message:
+                            "the database has applied migration \(applied.name) instead of \(migration.name); do not "
+                            + "rename, remove, or reorder applied migrations, and give new ones names that sort last")
+                }
+            } else {
+                steps.append(Step(kind: .apply, migrations: [migration]))
+            }
+        }
+        // A newer program has migrated the database, so do not restore older texts.
+        if !rest.isEmpty { steps.removeAll { $0.migrations[0].schedule == .whenChanged } }
+        return steps.first
+    }
+
+    private static func check(_ migration: DqliteMigration, _ checksum: String) throws(DqliteError) {
+        guard checksum != migration.checksum, checksum != migration.checksumBeforeConversion else { return }
+        throw DqliteError(
+            .invalidMigration,
+            message: "migration \(migration.name) has changed since it was applied; restore it, and put the change "
+                + "into a new migration")
+    }
+
+    /// Returns `true` if the database has no record of migrations, but has a table that the imported ones mention.
+    /// Other tables do not count, because a program may create some in a new database before it calls `migrate`.
+    private func isImported(_ history: MigrationHistory) -> Bool {
+        guard !self.imported.isEmpty, history.ordered.isEmpty, history.unordered.isEmpty else { return false }
+        let tables = history.tables.filter { !$0.hasPrefix("sqlite_") && !$0.hasPrefix("dqlite_migration") }
+        guard !tables.isEmpty else { return false }
+        let words = Set(self.imported.lazy.flatMap { Self.words(in: $0.sql) })
+        return tables.contains { words.isSuperset(of: Self.words(in: $0)) }
+    }
+
+    private static func words(in text: String) -> [Substring] {
+        text.lowercased().split { !$0.isLetter && !$0.isNumber && $0 != "_" }
+    }
+}

@@ -1,0 +1,112 @@
+import Dqlite
+import DqliteClient
+import DqliteTesting
+import Foundation
+import Logging
+import ServiceLifecycle
+import TestSupport
+import Testing
+
+/// Stands for the generated code.
+private enum Migrations {
+    static let all = DqliteMigrations(
+        [
+            DqliteMigration(
+                "0001_create_book", sql: "CREATE TABLE book (title TEXT); INSERT INTO book VALUES ('seed')"),
+            DqliteMigration("0002_add_year", sql: "ALTER TABLE book ADD COLUMN year INTEGER"),
+        ], schema: DqliteSchema([.init("book", columns: [.init("title", "TEXT"), .init("year", "INTEGER")])]))
+}
+
+/// Runs the Swift examples of `docs/migrations.md`, and adopts imported databases.
+@Suite(.timeLimit(.minutes(2))) struct MigrationGuideTests {
+    private static let imported = "CREATE TABLE book (title TEXT); INSERT INTO book VALUES ('imported')"
+
+    private static func withClient(_ body: (DqliteClient) async throws -> Void) async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, client in
+            try await body(client)
+        }
+    }
+
+    @Test func examplesAreInThisFile() throws {
+        let file = URL(filePath: #filePath)
+        let guide = file.deletingLastPathComponent().appending(path: "../../docs/migrations.md").standardized
+        let examples = try String(contentsOf: guide, encoding: .utf8).components(separatedBy: "```swift\n").dropFirst()
+        let code = try String(contentsOf: file, encoding: .utf8).filter { !$0.isWhitespace }
+        #expect(!examples.isEmpty)
+        for example in examples.map({ $0.components(separatedBy: "```")[0] }) {
+            #expect(code.contains(example.filter { !$0.isWhitespace }), "\(example)")
+        }
+    }
+
+    @Test func handwrittenMigrationsAreApplied() async throws {
+        try await Self.withClient { client in
+            let migrations = DqliteMigrations([
+                DqliteMigration(
+                    "0001_create_book", sql: "CREATE TABLE book (id INTEGER PRIMARY KEY, title TEXT NOT NULL)"),
+                DqliteMigration("0002_add_year", sql: "ALTER TABLE book ADD COLUMN year INTEGER"),
+            ])
+            try await client.migrate(migrations)
+            #expect(try await client.value("SELECT count(year) FROM book", as: Int.self) == 0)
+        }
+    }
+
+    @Test func schemaCheckFindsAWrongName() async throws {
+        try await Self.withClient { client in
+            try await client.execute(DqliteQuery(unsafeSQL: Self.imported))
+            try await client.migrate(Migrations.all.assumingApplied(through: "0002_add_year"))
+            let error = await #expect(throws: DqliteError.self) {
+                try await client.verifySchema(Migrations.all.schema)
+                // the database differs from the schema of this program: column book.year is missing
+            }
+            #expect(
+                error?.message == "the database differs from the schema of this program: column book.year is missing")
+        }
+    }
+
+    @Test(arguments: [("SELECT 1", "seed"), ("CREATE TABLE session (id)", "seed"), (imported, "imported")])
+    func onlyImportedDatabaseSkipsMigrations(before: String, title: String) async throws {
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        func run(_ database: DqliteDatabase, _ body: () async throws -> Void) async throws {
+            let group = ServiceGroup(services: [database], logger: logger)
+            async let running: Void = group.run()
+            try await database.waitUntilReady()
+            try await body()
+            await group.triggerGracefulShutdown()
+            try await running
+        }
+        try await withTemporaryDirectory { path in
+            let configuration = DqliteConfiguration(dataDirectory: path + "/data")
+            let earlier = DqliteDatabase("library", configuration: configuration, logger: logger)
+            try await run(earlier) { try await earlier.execute(DqliteQuery(unsafeSQL: before)) }
+            for _ in 0..<2 {
+                let migrations = Migrations.all.assumingApplied(through: "0001_create_book")
+                let database = DqliteDatabase("library", configuration: configuration, migrations: migrations)
+                try await run(database) {
+                    let found = try await database.value("SELECT title FROM book WHERE year IS NULL", as: String.self)
+                    #expect(found == title)
+                }
+            }
+        }
+    }
+
+    @Test func importedMigrationsAreRecordedOnce() async throws {
+        try await Self.withClient { client in
+            try await client.execute(DqliteQuery(unsafeSQL: Self.imported))
+            let error = await #expect(throws: DqliteError.self) {
+                try await client.migrate(Migrations.all.assumingApplied(through: "0001"))
+            }
+            #expect(error?.code == .invalidMigration && error?.message?.hasSuffix("0001_create_book?") == true)
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for _ in 0..<3 {
+                    group.addTask {
+                        try await client.migrate(Migrations.all.assumingApplied(through: "0001_create_book"))
+                    }
+                }
+                try await group.waitForAll()
+            }
+            try await client.migrate(Migrations.all)
+            try await client.verifySchema(Migrations.all.schema)
+            #expect(try await client.value("SELECT title FROM book", as: String.self) == "imported")
+        }
+    }
+}
