@@ -292,7 +292,8 @@ let package = Package(
             name: "GoldenQueries", dependencies: ["DqliteClient"], path: "Tests/GoldenQueries",
             exclude: ["Golden", "Migrations"], swiftSettings: settings),
         .testTarget(
-            name: "QueryGenerationTests", dependencies: ["GoldenQueries", "QueryGeneration"], swiftSettings: settings),
+            name: "QueryGenerationTests", dependencies: ["DqliteTesting", "GoldenQueries", "QueryGeneration"],
+            swiftSettings: settings),
         .target(
             name: "TestSupport", dependencies: ["DqliteThreads"], path: "Tests/TestSupport", swiftSettings: settings),
         // A simulated disk for logs, which can lose and tear writes.

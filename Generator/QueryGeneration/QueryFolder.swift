@@ -6,7 +6,7 @@
     internal import Musl
 #endif
 
-/// A folder with `Migrations/*.sql`, `Queries/*.sql`, and optionally `queries.conf`.
+/// A folder with the folders `Migrations` and `Queries`, and optionally `queries.conf`.
 public struct QueryFolder: Sendable {
     /// A file operation that failed.
     public struct FileError: Error, CustomStringConvertible {
@@ -24,25 +24,31 @@ public struct QueryFolder: Sendable {
     public init(_ path: String) { self.path = path.hasSuffix("/") ? String(path.dropLast()) : path }
 
     /// Generates code from the files.
+    ///
+    /// - Throws: ``FileError`` if a file cannot be read, or if the folder has no SQL files.
     public func generate() throws(FileError) -> QueryGeneration {
-        let configuration = self.path + "/queries.conf"
+        let listing = try self.listing()
+        guard !listing.migrations.isEmpty || !listing.queries.isEmpty else {
+            throw FileError(
+                "found no SQL files in \(self.path)/Migrations or \(self.path)/Queries"
+                    + (listing.unread.first.map { "; \($0.path): \($0.reason)" } ?? ""))
+        }
+        var log = Diagnostics()
+        for (path, reason) in listing.unread { log.warning(SourceFile(path: path, bytes: []), 0, reason) }
         return QueryGeneration(
-            migrations: try self.files("Migrations"), queries: try self.files("Queries"),
-            configuration: access(configuration, F_OK) == 0 ? try Self.read(configuration) : nil)
+            migrations: try listing.migrations.map(Self.read), journal: try listing.journal.map(Self.read),
+            queries: try listing.queries.map(Self.read), configuration: try listing.configuration.map(Self.read),
+            log: log)
     }
 
-    private func files(_ folder: String) throws(FileError) -> [SourceFile] {
-        var files: [SourceFile] = []
-        for name in try Self.names(in: "\(self.path)/\(folder)") where name.hasSuffix(".sql") {
-            files.append(try Self.read("\(self.path)/\(folder)/\(name)"))
-        }
-        return files
+    private func listing() throws(FileError) -> FolderListing {
+        do { return try FolderListing(self.path) } catch { throw FileError(error.description) }
     }
 
     /// Writes the generated files that have changed, and removes files whose source no longer exists. An unchanged file
     /// keeps its modification time, so that the build does not compile it again.
     public static func write(_ files: [QueryGeneration.File], to folder: String) throws(FileError) {
-        mkdir(folder, 0o777)
+        self.createFolder(folder)
         for path in try self.staleFiles(files, in: folder) {
             if let file = files.first(where: { "\(folder)/\($0.name)" == path }) {
                 try self.write(file.text, path)
@@ -58,7 +64,7 @@ public struct QueryFolder: Sendable {
         var stale = names.filter { name in !files.contains { $0.name == name } }
         for file in files {
             if names.contains(file.name) {
-                let known = try self.read("\(folder)/\(file.name)")
+                let known = SourceFile(path: file.name, bytes: try self.bytes("\(folder)/\(file.name)"))
                 if known.bytes.elementsEqual(file.text.utf8) { continue }
             }
             stale.append(file.name)
@@ -66,20 +72,23 @@ public struct QueryFolder: Sendable {
         return stale.sorted().map { "\(folder)/\($0)" }
     }
 
-    /// Creates an empty migration with the next number, and returns its path.
+    /// Creates an empty migration with the next number, in the layout of the last one, and returns its path.
     public func createMigration(_ name: String) throws(FileError) -> String {
         let name = name.hasSuffix(".sql") ? String(name.dropLast(4)) : name
         guard !name.isEmpty else { throw FileError("the name of the migration is empty") }
-        let folder = "\(self.path)/Migrations"
-        mkdir(self.path, 0o777)
-        mkdir(folder, 0o777)
-        let numbers = try Self.names(in: folder).filter { $0.hasSuffix(".sql") }
-            .map { $0.prefix { $0.isASCII && $0.isNumber } }.filter { !$0.isEmpty }
-        let (next, overflows) = (numbers.map { Int($0) ?? .max }.max() ?? 0).addingReportingOverflow(1)
-        guard !overflows else { throw FileError("the number of the last migration in \(folder) is too large") }
-        let length = numbers.map(\.utf8.count).max() ?? 4
-        let zeros = String(repeating: "0", count: max(0, length - String(next).utf8.count))
-        let path = "\(folder)/\(zeros)\(next)_\(name).sql"
+        guard !name.contains("/") else { throw FileError("the name of a migration cannot contain a slash") }
+        let entries = access(self.path, F_OK) == 0 ? try self.listing().migrations : []
+        let existing = try Self.names(in: self.path).first { $0.lowercased() == "migrations" }
+        let folder = "\(self.path)/\(existing ?? "Migrations")"
+        let files = entries.map { MigrationFile(SourceFile($0, bytes: [])) }.filter { !$0.version.isEmpty }
+        var path = "\(folder)/0001_\(name).sql"
+        if let last = files.max(by: { $0.precedes($1) }) {
+            guard let next = last.pathOfNext(named: name) else {
+                throw FileError("the number of the last migration in \(folder) is too large")
+            }
+            path = "\(folder)/\(next)"
+        }
+        Self.createFolder(String(path[..<(path.lastIndex(of: "/") ?? path.endIndex)]))
         // The mode "x" fails if the file exists.
         try Self.write("", path, mode: "wx")
         return path
@@ -87,23 +96,22 @@ public struct QueryFolder: Sendable {
 
     // MARK: Files
 
-    private static func names(in folder: String) throws(FileError) -> [String] {
-        guard let directory = opendir(folder) else {
-            if errno == ENOENT { return [] }
-            throw FileError("read", folder)
-        }
-        defer { closedir(directory) }
-        var names: [String] = []
-        while let entry = readdir(directory) {
-            names.append(
-                withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-                    pointer.withMemoryRebound(to: CChar.self, capacity: 1) { String(cString: $0) }
-                })
-        }
-        return names.sorted()
+    /// Creates a folder and its parents. A failure shows when a file is written.
+    private static func createFolder(_ path: String) {
+        for index in path.indices where path[index] == "/" { mkdir(String(path[..<index]), 0o777) }
+        mkdir(path, 0o777)
     }
 
-    private static func read(_ path: String) throws(FileError) -> SourceFile {
+    private static func names(in folder: String) throws(FileError) -> [String] {
+        if access(folder, F_OK) != 0, errno == ENOENT { return [] }
+        do { return try FolderListing.names(in: folder) } catch { throw FileError(error.description) }
+    }
+
+    private static func read(_ entry: FolderListing.Entry) throws(FileError) -> SourceFile {
+        SourceFile(entry, bytes: try self.bytes(entry.path))
+    }
+
+    private static func bytes(_ path: String) throws(FileError) -> [UInt8] {
         guard let file = fopen(path, "r") else { throw FileError("read", path) }
         defer { fclose(file) }
         var bytes: [UInt8] = []
@@ -114,7 +122,7 @@ public struct QueryFolder: Sendable {
             bytes += buffer[..<count]
         }
         guard ferror(file) == 0 else { throw FileError("read", path) }
-        return SourceFile(path: path, bytes: bytes)
+        return bytes
     }
 
     private static func write(_ text: String, _ path: String, mode: String = "w") throws(FileError) {
@@ -122,5 +130,13 @@ public struct QueryFolder: Sendable {
         let bytes = Array(text.utf8)
         let isComplete = fwrite(bytes, 1, bytes.count, file) == bytes.count
         guard fclose(file) == 0, isComplete else { throw FileError("write", path) }
+    }
+}
+
+extension SourceFile {
+    fileprivate init(_ entry: FolderListing.Entry, bytes: [UInt8]) {
+        self.init(path: entry.path, bytes: bytes)
+        self.subfolders = entry.subfolders
+        self.hasStandardPath = entry.hasStandardPath
     }
 }

@@ -12,6 +12,8 @@ public struct QueryGeneration: Sendable {
     public var diagnostics: [Diagnostic] { self.log.list }
     public var hasErrors: Bool { self.log.hasErrors }
     private var log = Diagnostics()
+    /// The migrations in the generated code.
+    private(set) var migrations: [MigrationRunner.Migration] = []
 
     /// Returns the name of the file that is generated from a query file or from the migrations.
     public static func outputName(_ source: String) -> String { source + ".sql.swift" }
@@ -21,12 +23,33 @@ public struct QueryGeneration: Sendable {
     ///   - queries: The files with named statements.
     ///   - configuration: The file `queries.conf`, if there is one.
     public init(migrations: [SourceFile], queries: [SourceFile], configuration: SourceFile? = nil) {
-        let settings = Configuration(configuration, &self.log)
+        self.init(
+            migrations: migrations, journal: nil, queries: queries, configuration: configuration, log: Diagnostics())
+    }
+
+    /// - Parameters:
+    ///   - journal: Drizzle's list of the migrations, if there is one.
+    ///   - log: The messages about the folder.
+    init(
+        migrations: [SourceFile], journal: SourceFile?, queries: [SourceFile], configuration: SourceFile?,
+        log: Diagnostics
+    ) {
+        self.log = log
+        for file in queries { file.checkEncoding(&self.log, comments: file.sqlComments) }
+        if let file = configuration {
+            file.checkEncoding(&self.log) { file.lines.filter { file.words(in: $0).first?.text.first == "#" } }
+        }
+        let order = MigrationOrder(migrations, journal: journal, &self.log)
+        guard !self.log.hasErrors else { return }
         let database = Database()
-        FunctionCall.declareVariadic(in: database)
         var runner = MigrationRunner(database)
+        let hasSchema = runner.run(order.files, &self.log)
+        let settings = Configuration(configuration, &self.log)
         // Without the schema, each statement would fail.
-        guard runner.run(migrations, &self.log), !self.log.hasErrors else { return }
+        guard hasSchema, !self.log.hasErrors else { return }
+        self.migrations = runner.migrations
+        // This replaces functions that migrations may call.
+        FunctionCall.declareVariadic(in: database)
         do throws(SQLError) {
             var schema = try Schema(database, types: TypeMap(settings.types))
             let enums = self.apply(settings, configuration, to: &schema, database)
@@ -80,16 +103,20 @@ public struct QueryGeneration: Sendable {
         var rowTypes: [String: [QueryFunction.Column]] = [:]
         for file in files.sorted(by: { $0.path < $1.path }) {
             var parser = QueryFileParser(file)
+            let fileName = file.qualifiedName
+            if self.files.contains(where: { $0.name == Self.outputName(fileName) }) {
+                self.log.error(file, 0, "another query file is also named \(fileName); rename one of them")
+            }
             // Some file systems ignore case.
-            if file.name.lowercased() == "migrations" {
+            if fileName.lowercased() == "migrations" {
                 self.log.error(
                     file, 0, "the name \(file.name).sql is reserved for the code of the migrations; rename this file")
             }
             var functions: [QueryFunction] = []
             for query in parser.parse(&self.log) {
                 do throws(Mistake) {
-                    if let other = names.updateValue(file.name, forKey: query.name) {
-                        let place = other == file.name ? "this file" : "\(other).sql"
+                    if let other = names.updateValue(fileName, forKey: query.name) {
+                        let place = other == fileName ? "this file" : "\(other).sql"
                         throw Mistake(query.nameOffset, "\(place) already has a statement named \(query.name)")
                     }
                     var function = try analyzer.function(for: query, &self.log)
@@ -106,14 +133,14 @@ public struct QueryGeneration: Sendable {
                     self.log.error(file, error.offset, error.message)
                 }
             }
-            self.files.append(File(name: Self.outputName(file.name), text: Self.code(functions, file, settings)))
+            self.files.append(File(name: Self.outputName(fileName), text: Self.code(functions, file, settings)))
         }
     }
 
     private static func code(_ functions: [QueryFunction], _ source: SourceFile, _ settings: Configuration) -> String {
         let types = functions.flatMap { $0.parameters.map(\.type) + $0.columns.map(\.type) }
         var file = SwiftFile(
-            source: "\(source.name).sql", settings,
+            source: (source.subfolders + ["\(source.name).sql"]).joined(separator: "/"), settings,
             types: Set(types.map { $0.hasSuffix("?") ? String($0.dropLast()) : $0 }))
         for function in functions { FunctionCode(function: function, settings: settings).writeRow(&file) }
         guard !functions.isEmpty else { return file.text }

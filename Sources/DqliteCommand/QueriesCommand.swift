@@ -7,7 +7,7 @@ struct QueriesCommand: ParsableCommand {
         commandName: "queries",
         abstract: "Generate typed Swift functions from SQL files.",
         discussion: """
-            A folder contains migrations (Migrations/*.sql), named statements (Queries/*.sql), and optionally \
+            A folder contains migrations (in Migrations), named statements (in Queries), and optionally \
             queries.conf. DqliteQueriesPlugin does the same while SwiftPM builds a target.
             """,
         subcommands: [GenerateQueriesCommand.self, CheckQueriesCommand.self, NewMigrationCommand.self])

@@ -15,8 +15,10 @@ struct MigrationCode {
                 file.line("[")
                 file.indented { file in
                     for migration in self.migrations {
-                        file.call(
-                            "DqliteMigration(", "\(SwiftFile.quoted(migration.name)), sql: ", migration.sql, "),")
+                        var head = SwiftFile.quoted(migration.name)
+                        if let checksum = migration.checksum { head += ", checksum: \"\(checksum)\"" }
+                        if migration.schedule != .inOrder { head += ", schedule: .\(migration.schedule)" }
+                        file.call("DqliteMigration(", "\(head), sql: ", migration.sql, "),")
                     }
                 }
                 file.line("],")

@@ -27,7 +27,19 @@ final class Database {
             message: String(cString: sqlite3_errmsg(self.connection)), offset: offset < 0 ? nil : Int(offset))
     }
 
-    /// Prepares the first statement in `sql`.
+    /// Rejects direct changes to the schema and to the tables behind virtual tables, as a node does.
+    func becomeDefensive() { _ = dqlite_sqlite3_set(self.connection, SQLITE_DBCONFIG_DEFENSIVE, 1) }
+
+    /// Runs a closure with another limit for the depth of expressions.
+    func withExpressionDepth<Result>(
+        _ depth: Int32, _ body: () throws(SQLError) -> Result
+    ) throws(SQLError) -> Result {
+        let previous = sqlite3_limit(self.connection, SQLITE_LIMIT_EXPR_DEPTH, depth)
+        defer { sqlite3_limit(self.connection, SQLITE_LIMIT_EXPR_DEPTH, previous) }
+        return try body()
+    }
+
+    /// Prepares the first statement in `sql`. SQLite copies all of `sql` unless it ends with a zero byte.
     ///
     /// - Returns: The statement, and the number of bytes that SQLite has read. The statement is `nil` if these bytes
     ///   contain only comments.

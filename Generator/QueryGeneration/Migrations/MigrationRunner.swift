@@ -9,121 +9,131 @@ struct MigrationRunner {
     /// A migration, as the generated program contains it.
     struct Migration {
         var name: String
+        /// The checksum of the file, or `nil` if it is that of ``sql``.
+        var checksum: String?
+        var schedule: MigrationFile.Schedule
         var sql: String
     }
 
-    init(_ database: Database) { self.database = database }
+    /// The limits of a node for the size of a statement, and for the depth of an expression in a definition.
+    private static let maximumStatementSize = 15 << 20
+    private static let maximumDefinitionDepth: Int32 = 100
 
-    /// Applies migrations in the order of their numbers. Stops at the first mistake, because later migrations can
-    /// depend on the one that failed.
+    init(_ database: Database) {
+        self.database = database
+        database.becomeDefensive()
+    }
+
+    /// Applies migrations in order. Stops at the first mistake, because later migrations can depend on the one that
+    /// failed.
     ///
-    /// - Returns: `true` if there were no mistakes.
-    mutating func run(_ files: [SourceFile], _ diagnostics: inout Diagnostics) -> Bool {
-        var last: (number: Substring, file: SourceFile)?
-        for file in files.sorted(by: { $0.name < $1.name }) {
-            do throws(Mistake) {
-                let number = file.name.prefix { $0.isASCII && $0.isNumber }
-                if number.isEmpty {
-                    throw Mistake(0, "the name of a migration must start with a number, as in 0001_\(file.name).sql")
-                }
-                if let last, last.number.utf8.count != number.utf8.count {
-                    throw Mistake(
-                        0, "all migration numbers must have the same length; see \(last.file.name)")
-                }
-                if let last, last.number == number {
-                    throw Mistake(0, "\(last.file.name) has the same number; give this migration the next one")
-                }
-                last = (number, file)
-                try self.apply(file)
-            } catch {
-                diagnostics.error(file, error.offset, error.message)
-                return false
+    /// - Returns: `true` if all migrations were applied.
+    mutating func run(_ files: [MigrationFile], _ diagnostics: inout Diagnostics) -> Bool {
+        for file in files {
+            do throws(Mistake) { try self.apply(file, &diagnostics) } catch {
+                diagnostics.error(file.source, error.offset, error.message)
             }
+            if diagnostics.hasErrors { return false }
         }
-        for (_, problem) in self.unresolved.sorted(by: { $0.key < $1.key }) {
-            diagnostics.error(problem.file, problem.mistake.offset, problem.mistake.message)
+        // SQLite accepts these mistakes, so applied migrations can have them. Statements fail if they depend on one.
+        for (key, problem) in self.unresolved.sorted(by: { $0.key < $1.key }) {
+            diagnostics.warning(problem.file, problem.mistake.offset, problem.mistake.message)
+            // The columns of such a view are unknown.
+            if key.hasPrefix("view ") { try? self.database.run("DROP VIEW \(Schema.quoted(String(key.dropFirst(5))))") }
         }
-        return self.unresolved.isEmpty
+        return true
     }
 
-    private mutating func apply(_ file: SourceFile) throws(Mistake) {
-        let tokens = Token.all(in: file.bytes, 0..<file.bytes.count)
-        if let last = tokens.last, last.kind == .comment, !last.isClosed { throw last.unclosed }
-        let sql = SQLText(file, tokens)
+    private mutating func apply(_ file: MigrationFile, _ diagnostics: inout Diagnostics) throws(Mistake) {
+        var script = try MigrationScript(file, &diagnostics)
+        guard !diagnostics.hasErrors else { return }
+        let sql = script.sql
         try self.located(sql, at: 0) { () throws(SQLError) in try self.database.run("BEGIN") }
-        var position = 0
-        while position < file.bytes.count {
-            let next = sql.tokens.indices.first {
-                sql.tokens[$0].range.lowerBound >= position && !sql.isSymbol($0, ";")
+        for part in script.parts {
+            // With a zero at the end, SQLite does not copy the rest of the text for each statement.
+            let start = sql.offset(part.lowerBound)
+            let text = Array(sql.file.bytes[start..<sql.tokens[part.upperBound - 1].range.upperBound]) + [0]
+            var first = part.lowerBound
+            while first < part.upperBound {
+                if sql.isSymbol(first, ";") {
+                    first += 1
+                } else if let end = try script.omitStatement(first..<part.upperBound, &diagnostics) {
+                    first = end
+                } else {
+                    let rest = text[(sql.offset(first) - start)...]
+                    first = try self.run(rest, sql, first..<part.upperBound, &diagnostics)
+                    if !sql.isSymbol(first - 1, ";") { script.terminateStatement(at: first - 1) }
+                }
             }
-            guard let first = next else { break }
-            try self.checkKind(sql, first)
-            let rest = file.bytes[position...]
-            let (statement, length) = try self.located(sql, at: position) { () throws(SQLError) in
-                try self.database.prepareFirst(rest)
-            }
-            if let parameter = sql.tokens.first(where: { $0.kind == .parameter }), statement?.parameterCount ?? 0 > 0 {
-                throw Mistake(parameter.range.lowerBound, "a migration cannot have parameters")
-            }
-            let start = sql.offset(first)
-            // SQLite checks a new column with a query, so ALTER can have result columns although it returns no rows.
-            if let statement, statement.columnCount > 0, !sql.isWord(first, in: ["ALTER", "PRAGMA"]) {
-                throw Mistake(start, "a migration cannot return rows")
-            }
-            if sql.isWord(first, "ALTER") { try self.checkNewColumn(file.text(start..<position + length), start) }
-            try self.located(sql, at: start) { () throws(SQLError) in while try statement?.step() ?? false {} }
-            position += max(1, length)
         }
-        try self.checkForeignKeys(sql)
-        try self.located(sql, at: 0) { () throws(SQLError) in try self.findUnresolved(sql) }
-        try self.located(sql, at: 0) { () throws(SQLError) in try self.database.run("COMMIT") }
-        let text = file.text(0..<file.bytes.count)
-        let end = text.lastIndex { !$0.isWhitespace }.map { text.index(after: $0) } ?? text.startIndex
-        self.migrations.append(Migration(name: file.name, sql: String(text[..<end])))
+        let mismatches = try self.checkForeignKeys(sql)
+        try self.located(sql, at: 0) { () throws(SQLError) in
+            try self.endSession()
+            try self.findUnresolved(sql, mismatches: mismatches)
+        }
+        let text = script.text
+        self.migrations.append(
+            Migration(
+                name: file.name, checksum: script.checksum == MigrationScript.checksum(text) ? nil : script.checksum,
+                schedule: file.schedule, sql: text))
     }
 
-    private static let pragmas: Set<String> = [
-        "application_id", "defer_foreign_keys", "legacy_alter_table", "user_version",
-    ]
-
-    /// Rejects statements that do nothing, fail, or end the transaction in which a migration runs.
-    private func checkKind(_ sql: SQLText, _ first: Int) throws(Mistake) {
-        let word = sql.text(first).uppercased()
-        let reason: String
-        switch word {
-        case "BEGIN", "COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE":
-            reason = "is not allowed, because each migration already runs in a transaction"
-        case "VACUUM", "ATTACH", "DETACH":
-            reason = "cannot run in a migration, because each migration is a transaction"
-        case "PRAGMA":
-            let name = (sql.isSymbol(first + 2, ".") ? sql.name(first + 3) : sql.name(first + 1)) ?? ""
-            if Self.pragmas.contains(name.lowercased()) { return }
-            reason =
-                name.lowercased() == "foreign_keys"
-                ? "foreign_keys has no effect here; foreign keys are off during a migration, and checked at its end"
-                : "\(name) is not allowed in a migration"
-        default: return
+    /// Runs the first statement in `text`, which has the given tokens. Returns the index of the token after it.
+    private func run(
+        _ text: ArraySlice<UInt8>, _ sql: SQLText, _ tokens: Range<Int>, _ diagnostics: inout Diagnostics
+    ) throws(Mistake) -> Int {
+        let (first, start) = (tokens.lowerBound, sql.offset(tokens.lowerBound))
+        let depth = sql.isWord(first, in: ["CREATE", "ALTER"]) ? Self.maximumDefinitionDepth : 1000
+        let (statement, length) = try self.located(sql, at: start) { () throws(SQLError) in
+            try self.database.withExpressionDepth(depth) { () throws(SQLError) in try self.database.prepareFirst(text) }
         }
-        throw Mistake(sql.offset(first), "\(word) \(reason)")
+        let end = tokens.dropFirst().first { sql.offset($0) >= start + length } ?? tokens.upperBound
+        guard length <= Self.maximumStatementSize else {
+            throw Mistake(start, "a statement in a migration can have at most 15 MiB; split it into several statements")
+        }
+        if statement?.parameterCount ?? 0 > 0 {
+            throw Mistake(
+                sql.offset((first..<end).first(where: sql.isParameter) ?? first), "a migration cannot have parameters")
+        }
+        if sql.isWord(first, "ALTER"), let reason = self.reasonToNeedEmptyTable(sql.file.text(start..<start + length)) {
+            diagnostics.warning(sql.file, start, "\(reason), if the table has rows")
+        }
+        try self.located(sql, at: start) { () throws(SQLError) in
+            // Like a node, run a query only up to its first row.
+            while let statement, try statement.step(), !statement.isReadOnly {}
+        }
+        return end
     }
 
-    /// Rejects a column that SQLite can add only to an empty table. Tables are empty here, but not in the application.
-    private func checkNewColumn(_ statement: String, _ start: Int) throws(Mistake) {
+    /// Returns why SQLite can add a column only to an empty table, or `nil` if it can add it to any table. Tables are
+    /// empty here, but not in the application.
+    private func reasonToNeedEmptyTable(_ statement: String) -> String? {
         var reason: String?
         // The bytecode contains the message that SQLite reports if the table has rows.
         try? self.database.rows("EXPLAIN " + statement) { row in
             if row.text(5).lowercased().hasPrefix("cannot add a ") { reason = row.text(5) }
         }
-        if let reason { throw Mistake(start, "\(reason), if the table has rows") }
+        return reason
+    }
+
+    /// Commits, and discards TEMP objects and settings, because each migration has a session of its own on a node.
+    private func endSession() throws(SQLError) {
+        var drops: [String] = []
+        try self.database.rows("SELECT type, name FROM temp.sqlite_schema WHERE substr(name, 1, 7) != 'sqlite_'") {
+            drops.append("DROP \($0.text(0)) IF EXISTS temp.\(Schema.quoted($0.text(1)))")
+        }
+        for drop in drops { try self.database.run(drop) }
+        try self.database.run("COMMIT")
+        for name in MigrationScript.sessionPragmas { try self.database.run("PRAGMA \(name) = OFF") }
     }
 
     /// Updates ``unresolved`` after a migration.
-    private mutating func findUnresolved(_ sql: SQLText) throws(SQLError) {
+    private mutating func findUnresolved(_ sql: SQLText, mismatches: [String: Mistake]) throws(SQLError) {
         var (views, tables) = ([String](), [String]())
         try self.database.rows("SELECT type, name FROM sqlite_schema WHERE type IN ('table', 'view')") { row in
             if row.text(0) == "view" { views.append(row.text(1)) } else { tables.append(row.text(1)) }
         }
-        var found: [String: Mistake] = [:]
+        var found = mismatches
         for view in views {
             do throws(SQLError) { _ = try self.database.prepare("SELECT * FROM \(Schema.quoted(view))") } catch {
                 // Report the error at the view's name in this file, because SQLite's offset refers to the query above.
@@ -156,22 +166,28 @@ struct MigrationRunner {
         self.unresolved = found.reduce(into: [:]) { $0[$1.key] = known[$1.key] ?? (sql.file, $1.value) }
     }
 
-    /// Rejects violated foreign keys, and foreign keys whose parent columns are not unique.
-    private func checkForeignKeys(_ sql: SQLText) throws(Mistake) {
+    /// Rejects violated foreign keys. Returns the mistakes of foreign keys whose parent columns are not unique, which a
+    /// later migration can repair.
+    private func checkForeignKeys(_ sql: SQLText) throws(Mistake) -> [String: Mistake] {
         var violation: (table: String, parent: String)?
-        do throws(SQLError) {
-            try self.database.rows("PRAGMA foreign_key_check") { row in
+        func check(_ argument: String) throws(SQLError) {
+            try self.database.rows("PRAGMA main.foreign_key_check\(argument)") { row in
                 violation = violation ?? (row.text(0), row.text(2))
             }
-        } catch {
-            // The message is `foreign key mismatch - "child" referencing "parent"`.
-            let names = error.message.split(separator: "\"")
-            let offset = names.count > 1 ? sql.firstName(String(names[1])) ?? 0 : 0
-            throw Mistake(
-                sql.offset(offset),
-                error.message + "; the parent needs a primary key or a unique index on these columns")
         }
-        guard let violation else { return }
+        var mismatches: [String: Mistake] = [:]
+        if (try? check("")) == nil {
+            var tables: [String] = []
+            try? self.database.rows("SELECT name FROM sqlite_schema WHERE type = 'table'") { tables.append($0.text(0)) }
+            for table in tables {
+                do throws(SQLError) { try check("(\(Schema.quoted(table)))") } catch {
+                    mismatches["key \(table)"] = Mistake(
+                        sql.offset(sql.firstName(table) ?? 0),
+                        error.message + "; the parent needs a primary key or a unique index on these columns")
+                }
+            }
+        }
+        guard let violation else { return mismatches }
         throw Mistake(
             sql.offset(sql.firstName(violation.table) ?? 0),
             "rows of \(violation.table) would refer to missing rows of \(violation.parent)")

@@ -2,13 +2,20 @@
 public struct SourceFile: Sendable {
     /// The path, as it appears in messages.
     public let path: String
-    /// The text in UTF-8, without a byte order mark or carriage returns.
+    /// The text in UTF-8, without byte order marks. Each line ends with a line feed, whatever it ends with in the file.
     public let bytes: [UInt8]
+    /// The text in UTF-8, with the line ends of the file.
+    let original: [UInt8]
+    /// The folders between `Migrations` or `Queries` and the file.
+    var subfolders: [String] = []
+    /// Whether the path is exactly `Migrations/*.sql` or `Queries/*.sql`. Earlier versions read only such files.
+    var hasStandardPath = true
 
+    /// Creates a file from text in UTF-8, UTF-16, or UTF-32.
     public init(path: String, bytes: [UInt8]) {
         self.path = path
-        let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
-        self.bytes = bytes.dropFirst(bytes.starts(with: byteOrderMark) ? 3 : 0).filter { $0 != UInt8(ascii: "\r") }
+        self.original = TextEncoding.utf8(from: bytes)
+        self.bytes = TextEncoding.normalized(self.original)
     }
 
     public init(path: String, text: String) { self.init(path: path, bytes: Array(text.utf8)) }
@@ -18,6 +25,38 @@ public struct SourceFile: Sendable {
         let file = self.path.split(separator: "/").last ?? ""
         guard let dot = file.lastIndex(of: "."), dot != file.startIndex else { return String(file) }
         return String(file[..<dot])
+    }
+
+    /// The name of the file after those of its subfolders, which is unique among the query files.
+    var qualifiedName: String { FolderListing.qualifiedName(self.name, in: self.subfolders) }
+
+    /// Reports the first bytes that are not text. They cause only a warning if they are all in comments.
+    ///
+    /// - Parameters:
+    ///   - advice: Text to append to the message.
+    ///   - comments: The ranges of the comments, in order.
+    func checkEncoding(_ diagnostics: inout Diagnostics, advice: String = "", comments: () -> [Range<Int>]) {
+        if let offset = self.bytes.firstIndex(of: 0) {
+            return diagnostics.error(
+                self, offset, "this file contains a zero byte, so it is not text or is damaged UTF-16; save it as UTF-8"
+            )
+        }
+        let invalid = TextEncoding.invalidOffsets(in: self.bytes)
+        guard let first = invalid.first else { return }
+        var comments = comments()[...]
+        let inCode = invalid.first { offset in
+            comments = comments.drop { $0.upperBound <= offset }
+            return comments.first?.contains(offset) != true
+        }
+        let message =
+            "this file is not UTF-8: the byte 0x\(String(self.bytes[inCode ?? first], radix: 16, uppercase: true)) "
+            + "may be Windows-1252, Latin-1, or another encoding; save the file as UTF-8\(advice)"
+        if let inCode { diagnostics.error(self, inCode, message) } else { diagnostics.warning(self, first, message) }
+    }
+
+    /// Returns the ranges of the comments, if the file contains SQL.
+    func sqlComments() -> [Range<Int>] {
+        Token.all(in: self.bytes, 0..<self.bytes.count).filter { $0.kind == .comment }.map(\.range)
     }
 
     /// The lines, without line breaks.

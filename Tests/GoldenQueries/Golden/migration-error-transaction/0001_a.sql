@@ -1,3 +1,3 @@
 BEGIN;
 CREATE TABLE author (name);
-COMMIT;
+ROLLBACK;

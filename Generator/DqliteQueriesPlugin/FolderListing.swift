@@ -1,0 +1,1 @@
+../QueryGeneration/FolderListing.swift

@@ -1,0 +1,1 @@
+../Golden/migration-warning-foreign-key/migrations.swift

@@ -1,0 +1,1 @@
+../Golden/migration-warning-missing-parent/migrations.swift

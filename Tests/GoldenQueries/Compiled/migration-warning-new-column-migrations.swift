@@ -1,0 +1,1 @@
+../Golden/migration-warning-new-column/migrations.swift

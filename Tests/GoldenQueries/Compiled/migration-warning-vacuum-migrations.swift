@@ -1,0 +1,1 @@
+../Golden/migration-warning-vacuum/migrations.swift

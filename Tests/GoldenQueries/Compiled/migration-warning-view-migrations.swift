@@ -1,0 +1,1 @@
+../Golden/migration-warning-view/migrations.swift

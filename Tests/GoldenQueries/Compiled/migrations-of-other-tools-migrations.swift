@@ -1,0 +1,1 @@
+../Golden/migrations-of-other-tools/migrations.swift

@@ -1,2 +1,0 @@
-CREATE TABLE a (b);
-SELECT * FROM a;

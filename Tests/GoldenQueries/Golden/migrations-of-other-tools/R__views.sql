@@ -1,0 +1,2 @@
+DROP VIEW IF EXISTS tag_name;
+CREATE VIEW tag_name AS SELECT name FROM tag;

@@ -1,0 +1,5 @@
+-- +goose Up
+CREATE TABLE tag (name TEXT);
+
+-- +goose Down
+DROP TABLE tag;
