@@ -1,0 +1,1 @@
+../Golden/migrations-in-groups/migrations.swift
