@@ -21,13 +21,23 @@ final class SchemaCopy {
         try FileManager.default.createDirectory(at: self.root, withIntermediateDirectories: true)
         let schema = Checkout.root.appending(path: "schema")
         switch source {
-        case .repository: try FileManager.default.copyItem(at: schema, to: self.schemaFolder)
+        case .repository: try self.copyFiles(of: schema)
         case .fixture:
             let fixture = Checkout.root.appending(path: "Tests/GeneratorTests/Schema")
-            try FileManager.default.copyItem(at: fixture, to: self.schemaFolder)
+            try self.copyFiles(of: fixture)
             let options = "dqlite/options.proto"
-            try FileManager.default.copyItem(
-                at: schema.appending(path: options), to: self.schemaFolder.appending(path: options))
+            try Data(contentsOf: schema.appending(path: options)).write(to: self.schemaFolder.appending(path: options))
+        }
+    }
+
+    /// Copies only the content. `copyItem` also copies the owner, which fails if the checkout belongs to another user.
+    private func copyFiles(of folder: URL) throws {
+        for path in try FileManager.default.subpathsOfDirectory(atPath: folder.path(percentEncoded: false)) {
+            let (source, copy) = (folder.appending(path: path), self.schemaFolder.appending(path: path))
+            if try source.resourceValues(forKeys: [.isDirectoryKey]).isDirectory == true { continue }
+            try FileManager.default.createDirectory(
+                at: copy.deletingLastPathComponent(), withIntermediateDirectories: true)
+            try Data(contentsOf: source).write(to: copy)
         }
     }
 

@@ -195,7 +195,7 @@ private struct SchemaEvolutionProgram {
         try self.run(["clang", "-Wall", "-Werror", "-c", "-I", include] + sources)
 
         let main = Checkout.root.appending(path: "Tests/GeneratorTests/SchemaEvolutionProgram.txt")
-        try FileManager.default.copyItem(at: main, to: self.root.appending(path: "main.swift"))
+        try Data(contentsOf: main).write(to: self.root.appending(path: "main.swift"))
         let objects = try Self.files(in: [self.root], ending: ".o")
         try self.run(
             ["swiftc"] + Self.swiftOptions + ["-I", ".", "-I", include, "main.swift"] + objects
