@@ -238,6 +238,9 @@ struct LogRecovery {
             reason = "record \(self.nextRecord) is invalid, but the next segment starts after it"
         } else if self.nextRecord <= self.lastSyncedRecord {
             reason = "record \(self.nextRecord) is invalid, but record \(self.lastSyncedRecord) was synced"
+        } else if cursor.isCutOff(self.nextRecord) {
+            // A segment has its final size before it gets its name, so a torn write cannot shorten it.
+            reason = "the file ends in the middle of record \(self.nextRecord)"
         } else if let proof = cursor.proofOfSync(of: self.nextRecord) {
             reason = "record \(self.nextRecord) is invalid, but was synced before byte \(proof) was written"
         } else {

@@ -34,6 +34,12 @@ struct SegmentCursor {
             header: header, body: UnsafeRawBufferPointer(rebasing: self.bytes[start..<start + Int(header.bodySize)]))
     }
 
+    /// Whether the next record has this number and ends after the bytes.
+    func isCutOff(_ sequence: UInt64) -> Bool {
+        guard let header = self.header(at: self.offset), header.sequence == sequence else { return false }
+        return self.offset + Record.headerSize + roundedUpToWord(Int(header.bodySize)) > self.bytes.count
+    }
+
     /// Returns the header at an offset, or `nil` if there is no header with a valid checksum.
     private func header(at offset: Int) -> RecordHeader? {
         guard self.bytes.count - offset >= Record.headerSize else { return nil }

@@ -111,6 +111,15 @@ import Testing
         }
     }
 
+    @Test func shortenedSegmentIsNoTornWrite() throws {
+        var files = try Self.files(isClosed: false)
+        let name = files.keys.filter { $0.hasPrefix("segment-") }.max()!
+        let offsets = Self.records(of: files[name]!)
+        files[name]!.removeSubrange((offsets.last! - 8)...)
+        let error = try #require(throws: LogError.self) { try Self.open(files) }
+        #expect("\(error)".hasPrefix("\(name) is damaged at byte \(offsets[offsets.count - 2]): the file ends"))
+    }
+
     @Test func missingAndForeignFilesAreRejected() throws {
         let files = try Self.files(isClosed: true)
         let names = files.keys.filter { $0.hasPrefix("segment-") }.sorted()
