@@ -5,6 +5,8 @@ public enum EngineEvent: Sendable {
     case checkpointFailed(database: String, reason: String)
     /// A checkpoint succeeded after at least one had failed.
     case checkpointRecovered(database: String)
+    /// The file of an open database no longer has its name. The engine can use it only until it closes the file.
+    case fileRemoved(path: String)
     /// The engine closed the oldest snapshot of a database, because the database had too many pages in memory. `pages`
     /// is the number of these pages.
     case snapshotClosed(database: String, pages: Int)

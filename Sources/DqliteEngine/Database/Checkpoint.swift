@@ -24,6 +24,8 @@ struct CheckpointState {
     private(set) var isBroken = false
     /// Whether the last attempt to copy pages failed.
     var isFailing = false
+    /// Whether the engine has reported that the file was removed.
+    var isFileRemoved = false
 
     /// The progress that the log has recorded.
     var progress: CheckpointProgress {

@@ -138,6 +138,12 @@ extension Database {
             }
             return false
         }
+        // Continue, because stopping would discard what may be the only copy.
+        if (try? DatabaseFile(path: self.path).exists) == false,
+            self.state.withLock({ !exchange(&$0.checkpoint.isFileRemoved, with: true) })
+        {
+            self.parts.events(.fileRemoved(path: self.path))
+        }
         let needsFile = !self.pager.isBlank
         do throws(ReplicationFailure) {
             try self.parts.checkpointGate.pass { () throws(ReplicationFailure) in

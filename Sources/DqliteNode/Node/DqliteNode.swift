@@ -329,6 +329,10 @@ public final class DqliteNode: Service {
                 metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
         case .checkpointRecovered(let database):
             logger.notice("Checkpoints work again", metadata: ["dqlite.database": "\(database)"])
+        case .fileRemoved(let path):
+            logger.error(
+                "A database file was removed; save a backup before this node stops, because it will not start again",
+                metadata: ["file.path": "\(path)"])
         case .snapshotClosed(let database, let pages):
             logger.warning(
                 "Closed an old read snapshot to free memory",

@@ -106,6 +106,24 @@ struct MissingFileTests {
         }
     }
 
+    @Test func removalOfOpenFileIsLoggedOnce() async throws {
+        let recorded = RecordedLog()
+        try await withTemporaryDirectoryAsync { path in
+            try await withNode(in: path) { node in _ = try await node.opened { try await $0.exec(Self.fill) } }
+            try await withNode(in: path, logger: Logger(label: "test") { _ in recorded }) {
+                $0.storage.checkpointPages = 16
+            } _: { node in
+                try await node.opened { connection in
+                    try Damage.removed.apply(to: path + "/databases/test")
+                    for _ in 0..<3 { try await connection.exec("INSERT INTO t SELECT v FROM t") }
+                    let rows = try await connection.query("SELECT count(*) FROM t")
+                    #expect(rows == [.integer(16000)])
+                }
+            }
+        }
+        #expect(recorded.events.withLock { $0.count { $0.message.hasPrefix("A database file was removed") } } == 1)
+    }
+
     /// A running node opens a file when it is first used, and lists its files when it sends a snapshot.
     @Test(arguments: [false, true])
     func runningNodeStops(sendsSnapshot: Bool) async throws {

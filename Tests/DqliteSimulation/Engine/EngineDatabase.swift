@@ -93,7 +93,7 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
             case .failed: self.hasFailed = true
             case .checkpointFailed: self.cluster.checks.count("failed checkpoints")
             case .overlayLost: self.cluster.checks.count("lost overlays")
-            case .checkpointRecovered, .snapshotClosed: break
+            case .checkpointRecovered, .fileRemoved, .snapshotClosed: break
             }
         }
         do {
