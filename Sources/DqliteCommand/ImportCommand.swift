@@ -24,9 +24,10 @@ struct ImportCommand: AsyncParsableCommand {
     var file: String
 
     func run() async throws {
+        // The node gets its address when it starts. Until then, no node can be reached at port 0.
         let node = DqliteNode(
             configuration: DqliteNodeConfiguration(
-                address: .hostname("127.0.0.1", port: 9001), dataDirectory: self.dataDir),
+                address: .hostname("127.0.0.1", port: 0), dataDirectory: self.dataDir),
             logger: Logger(label: "dqlite"))
         try await node.importDatabase(self.name) { [file = self.file] in try Self.copy(file, to: $0) }
     }

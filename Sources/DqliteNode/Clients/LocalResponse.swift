@@ -18,7 +18,8 @@ extension NodeState {
             let leader = self.knownLeader
             return .now(
                 .server(
-                    leader.map { ServerResponse(serverID: $0.id.rawValue, address: $0.address) } ?? ServerResponse()))
+                    leader.map { ServerResponse(serverID: $0.id.rawValue, address: self.address(of: $0)) }
+                        ?? ServerResponse()))
         case .client:
             // The node does not disconnect idle clients. Announce the same timeout as dqlite.
             return .now(.welcome(WelcomeResponse(heartbeatTimeout: 15000)))
@@ -28,7 +29,7 @@ extension NodeState {
                 return .now(EngineError.malformed("unrecognized cluster format \(cluster.format)").response)
             }
             let servers = self.cluster.view.configuration.servers.map { server in
-                Server(serverID: server.id.rawValue, address: server.address, role: server.role.serverRole)
+                Server(serverID: server.id.rawValue, address: self.address(of: server), role: server.role.serverRole)
             }
             return .now(.servers(ServersResponse(servers: servers)))
         case .describe(let describe):
@@ -67,6 +68,12 @@ extension NodeState {
         // clients to it.
         if view.leader == NodeID(self.id), !self.cluster.isServing { return nil }
         return view.leaderServer
+    }
+
+    /// Returns the address to give to clients. After an import or a move, the configuration has an old address for this
+    /// node until the leader has changed it, and a node of another cluster may be listening there.
+    private func address(of server: Configuration.Server) -> String {
+        server.id.rawValue == self.id ? self.address : server.address
     }
 
     private func change(_ change: ClusterChange) -> LocalResponse {

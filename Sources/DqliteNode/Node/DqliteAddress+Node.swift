@@ -21,9 +21,9 @@ extension DqliteAddress {
         _ setting: String, ports: ClosedRange<Int> = 1...65535
     ) throws(DqliteNodeError) -> (host: String, port: Int) {
         guard case .hostname(let host, let port) = self.base else {
+            let kind = self.description.contains("://") ? "URL" : "Unix domain socket"
             throw DqliteNodeError(
-                .invalidConfiguration,
-                "\(setting) is the Unix domain socket \(self), which nodes do not support; use HOST:PORT")
+                .invalidConfiguration, "\(setting) is the \(kind) \(self), which nodes do not support; use HOST:PORT")
         }
         guard !host.isEmpty, !host.utf8.contains(0) else {
             throw DqliteNodeError(.invalidConfiguration, "\(setting) has no valid host")

@@ -297,7 +297,9 @@ extension Member {
             if view.role != .leader, let own = view.configuration[self.id], own.address != self.address {
                 for seed in await seeds() where seed != self.address { _ = try? await self.introduce(to: seed) }
             }
-            try await Task.sleep(for: .seconds(1))
+            // A single node becomes the leader immediately, and should have its address before others join it.
+            let hasMoved = self.isAlone && view.configuration[self.id]?.address != self.address
+            try await Task.sleep(for: hasMoved ? .milliseconds(10) : .seconds(1))
         }
     }
 

@@ -4,6 +4,7 @@ import DqliteProtocol
 import DqliteRaft
 import Logging
 import NIOCore
+import NIOPosix
 import Synchronization
 
 /// The connection on which this node sends messages to another node. It opens when there is a message to send,
@@ -244,7 +245,8 @@ final class PeerLink: @unchecked Sendable {
     private func failed(_ error: any Error) {
         self.waiting = []
         self.failures += 1
-        self.lastFailure.withLock { $0 = "\(error)" }
+        let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
+        self.lastFailure.withLock { $0 = "\(cause)" }
         if self.failures == 1 || self.failures % 64 == 0 {
             self.logger.info(
                 "Cannot connect to another node",

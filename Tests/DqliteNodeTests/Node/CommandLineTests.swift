@@ -207,6 +207,20 @@ struct CommandLineTests {
     }
 
     /// `dqlite import` accepts more data than a transaction can change, and nodes that join later receive it.
+    /// Another cluster may be listening at the address that the configuration still has.
+    @Test func movedNodeNeverSendsClientsToItsOldAddress() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            _ = try Self.runSQLite("CREATE TABLE t (a)", in: path + "/one.db")
+            #expect(try self.run(["import", "--data-dir", path + "/node", "one", path + "/one.db"]).status == 0)
+            for _ in 0..<2 {
+                try await withNode(in: path + "/node") { node in
+                    let leader: ServerResponse = try await node.connected { try await $0.call(LeaderRequest()) }
+                    #expect(leader.address == node.address.description)
+                }
+            }
+        }
+    }
+
     @Test func importedDatabaseReachesOtherNodes() async throws {
         try await withTemporaryDirectoryAsync { path in
             for name in ["one", "two"] {
