@@ -30,6 +30,11 @@ public struct Configuration: Hashable, Sendable {
             self.role = role
             self.directory = directory
         }
+
+        /// Returns `true` if the member's vote may come from a data directory.
+        package func accepts(_ directory: DirectoryID?) -> Bool {
+            self.directory == directory || self.directory == .unbound
+        }
     }
 
     /// The ID of the cluster, or `nil` if the node does not belong to a cluster yet.
@@ -50,8 +55,8 @@ public struct Configuration: Hashable, Sendable {
     /// Returns `true` if a node is a voter.
     public func isVoter(_ id: NodeID) -> Bool { self[id]?.role == .voter }
 
-    /// Returns `true` if a node is a voter and bound to the given data directory.
+    /// Returns `true` if a node is a voter and may use the given data directory.
     func isVoter(_ id: NodeID, in directory: DirectoryID?) -> Bool {
-        self[id].map { $0.role == .voter && $0.directory == directory } ?? false
+        self[id].map { $0.role == .voter && $0.accepts(directory) } ?? false
     }
 }

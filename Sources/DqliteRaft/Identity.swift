@@ -27,5 +27,8 @@ public struct DirectoryID: RawRepresentable, Hashable, Sendable, CustomStringCon
 
     public init(rawValue: UInt64) { self.rawValue = rawValue }
 
+    /// Stands for any directory, in the voters of a recovered cluster that its leader has not heard from yet.
+    package static let unbound = DirectoryID(rawValue: .max)
+
     public var description: String { String(self.rawValue, radix: 16) }
 }

@@ -18,7 +18,7 @@ extension Raft {
         guard hasForgotten || result.directory != peer.directory else { return peer.lostInRound == nil }
         // Nothing is known about the log of this directory.
         var new = Progress(id: server.id, next: self.log.lastIndex.next, directory: result.directory)
-        if server.role == .voter, hasForgotten || result.directory != server.directory {
+        if server.role == .voter, hasForgotten || !server.accepts(result.directory) {
             new.lostInRound = leadership.round
         }
         self.leadership?.peers[position] = new
@@ -53,6 +53,7 @@ extension Raft {
             self.appendConfiguration(changed)
             return
         }
+        if self.bindVoter() { return }
         let returning = leadership.peers.first { peer in
             self.configuration[peer.id]?.awaitsVote == true && peer.state == .replicate && !self.needsDisk(peer)
         }
@@ -60,6 +61,22 @@ extension Raft {
             self.leadership?.promotion = Promotion(server: returning.id, roundEnd: self.log.lastIndex)
             self.continuePromotion()
         }
+    }
+
+    /// Binds an unbound voter to the directory from which it responds. Returns `false` if there is no such voter.
+    private mutating func bindVoter() -> Bool {
+        for (position, server) in self.configuration.servers.enumerated()
+        where server.directory == .unbound {
+            let peer = self.leadership?.peers.first { $0.id == server.id }
+            guard let directory = server.id == self.id ? self.directory : peer?.directory, directory != .unbound else {
+                continue
+            }
+            var bound = self.configuration
+            bound.servers[position].directory = directory
+            self.appendConfiguration(bound)
+            return true
+        }
+        return false
     }
 
     /// Returns `true` if a majority of the voters has acknowledged a heartbeat round that is later than `round`.

@@ -114,7 +114,7 @@ extension Raft {
             return
         }
         guard result.term == requestedTerm, self.role == (result.preVote ? .preCandidate : .candidate),
-            result.directory == server.directory
+            server.accepts(result.directory)
         else { return }
         self.countVote(of: sender, granted: result.granted)
     }

@@ -27,7 +27,7 @@ struct LeaderlessPeriod: Sendable {
         guard let server = configuration[sender] else { return }
         self.contacts[sender] = now
         guard case .requestVoteResult(let result) = message else { return }
-        if result.directory == server.directory {
+        if server.accepts(result.directory) {
             self.replaced.remove(sender)
         } else {
             self.replaced.insert(sender)

@@ -245,7 +245,7 @@ extension Member {
     var isMember: Bool {
         let configuration = self.driver.view.configuration
         guard let own = configuration[self.id], configuration.cluster == self.greeter.cluster else { return false }
-        return own.role != .voter || own.directory == nil || own.directory == self.greeter.node.directory
+        return own.role != .voter || own.directory == nil || own.accepts(self.greeter.node.directory)
     }
 
     /// Waits until the node has received a configuration that contains it. Returns immediately for a spare, which never
