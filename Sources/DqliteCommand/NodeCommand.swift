@@ -29,9 +29,11 @@ struct NodeCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var flags: SettingFlags
+    @Flag(help: ArgumentHelp("Has no effect. The node tests SQLite when it starts.", visibility: .hidden))
+    var allowUntestedSqlite = false
     private var settings = NodeSettings.program
 
-    private enum CodingKeys: CodingKey { case flags }
+    private enum CodingKeys: CodingKey { case flags, allowUntestedSqlite }
 
     mutating func validate() throws {
         do {

@@ -12,19 +12,53 @@ struct RecoverCommand: AsyncParsableCommand {
             on the data directory of the node with the newest last entry, which "dqlite inspect" shows. That node \
             becomes the only member of a new cluster. Move the data directories of all other nodes away, and let them \
             join it. Transactions that only the lost nodes had are lost.
+
+            With --cluster, the new cluster has the given members instead. Start each of the others with its --id and \
+            an empty data directory.
             """)
 
     @Option(help: "The directory of the node's data.")
     var dataDir: String
 
+    @Option(help: "The ID of the node. By default, it is the first of --cluster, or else the one in the directory.")
+    var id: UInt64?
+
+    @Option(help: "The members of the new cluster, as ID@HOST:PORT[,ID@HOST:PORT…]. All of them are voters.")
+    var cluster: Servers?
+
     func run() async throws {
         var logger = Logger(label: "dqlite") { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = .notice
-        let configuration = DqliteNodeConfiguration(
+        var configuration = DqliteNodeConfiguration(
             address: .hostname("127.0.0.1", port: 0), dataDirectory: self.dataDir)
-        let server = try await DqliteNode(configuration: configuration, logger: logger).recover()
+        configuration.id = self.id ?? self.cluster?.list.first?.id
+        let node = DqliteNode(configuration: configuration, logger: logger)
+        if let servers = self.cluster?.list, let id = configuration.id {
+            do {
+                try await node.recover(servers: servers)
+            } catch {
+                throw ValidationError("\(error)")
+            }
+            let members = servers.map { "\($0.id)@\($0.address)" }.joined(separator: ", ")
+            return print("Node \(id) in \(self.dataDir) is now a member of the cluster \(members).")
+        }
+        let server = try await node.recover()
         print("Node \(server.id) in \(self.dataDir) is now the only member of a new cluster.")
         print("Move the data directories of the other nodes aside, and keep them until you have checked the data.")
         print("Start the other nodes with empty data directories and --join \(server.address), or with --members.")
+    }
+}
+
+/// A list of servers with their IDs.
+struct Servers: ExpressibleByArgument {
+    var list: [DqliteServer] = []
+
+    init?(argument: String) {
+        for part in argument.split(separator: ",", omittingEmptySubsequences: false) {
+            guard let match = part.wholeMatch(of: /\s*([^@]+)@(\S+)\s*/), let id = UInt64(match.1),
+                let address = DqliteAddress(String(match.2))
+            else { return nil }
+            self.list.append(DqliteServer(id: id, address: address))
+        }
     }
 }

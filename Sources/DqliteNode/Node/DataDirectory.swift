@@ -82,10 +82,10 @@ final class DataDirectory: Sendable {
         }
     }
 
-    private var identityPath: String { self.path + "/identity" }
+    var identityPath: String { self.path + "/identity" }
 
-    /// Returns the identity of the node to which the directory belongs, or `nil` if the directory is new.
-    func identity() throws(DqliteNodeError) -> NodeIdentity? {
+    /// Returns the content of the file `identity`, or `nil` if it does not exist.
+    func identityBytes() throws(DqliteNodeError) -> [UInt8]? {
         let descriptor = open(self.identityPath, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
@@ -98,6 +98,13 @@ final class DataDirectory: Sendable {
             throw DqliteNodeError(.dataDirectory, "cannot read \(self.identityPath): \(lastSystemError())")
         }
         bytes.removeSubrange(count...)
+        return bytes
+    }
+
+    /// Returns the identity of the node to which the directory belongs, or `nil` if the directory is new.
+    func identity() throws(DqliteNodeError) -> NodeIdentity? {
+        guard let bytes = try self.identityBytes() else { return nil }
+        if let identity = Format1.identity(bytes) { return identity }
         do throws(WireError) {
             return try NodeIdentity(sealed: bytes)
         } catch {
@@ -144,7 +151,7 @@ final class DataDirectory: Sendable {
             } catch {
                 throw DqliteNodeError(.invalidConfiguration, "the address is invalid: \(error)")
             }
-            try self.replaceIdentity(with: bytes)
+            try self.replace(self.identityPath, with: bytes)
             return identity
         }
     }
@@ -152,6 +159,7 @@ final class DataDirectory: Sendable {
     /// Throws an error if a directory without an identity contains data.
     private func checkIsNew() throws(DqliteNodeError) {
         if (try? SnapshotFiles.textNames(in: self.log))?.isEmpty == false {
+            if self.isJustRecovered { return }
             throw .damage(.dataDirectory, "\(self.identityPath) is missing, although \(self.log) exists")
         }
         guard let name = self.firstDatabase else { return }
@@ -169,8 +177,8 @@ final class DataDirectory: Sendable {
     }
 
     /// Writes and syncs a temporary file before renaming it, so that a crash leaves either the old file or the new one.
-    private func replaceIdentity(with bytes: [UInt8]) throws(DqliteNodeError) {
-        let temporary = self.identityPath + ".new"
+    func replace(_ file: String, with bytes: [UInt8]) throws(DqliteNodeError) {
+        let temporary = file + ".new"
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
             throw DqliteNodeError(.dataDirectory, "cannot write \(temporary): \(lastSystemError())")
@@ -179,10 +187,11 @@ final class DataDirectory: Sendable {
         let reason = lastSystemError()
         close(descriptor)
         guard isWritten else { throw DqliteNodeError(.dataDirectory, "cannot write \(temporary): \(reason)") }
-        let directory = open(self.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        let parent = String(decoding: file.utf8[...(file.utf8.lastIndex(of: UInt8(ascii: "/"))!)], as: UTF8.self)
+        let directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         defer { if directory >= 0 { close(directory) } }
-        guard rename(temporary, self.identityPath) == 0, directory >= 0, fsync(directory) == 0 else {
-            throw DqliteNodeError(.dataDirectory, "cannot write \(self.identityPath): \(lastSystemError())")
+        guard rename(temporary, file) == 0, directory >= 0, fsync(directory) == 0 else {
+            throw DqliteNodeError(.dataDirectory, "cannot write \(file): \(lastSystemError())")
         }
     }
 }

@@ -27,6 +27,10 @@ package struct DirectoryReport: Sendable {
         guard let identity = try directory.identity() else {
             throw DqliteNodeError(.dataDirectory, "\(path) does not belong to a node")
         }
+        guard try !Format1Conversion(directory: directory).isInterrupted else {
+            throw DqliteNodeError(
+                .dataDirectory, "the conversion of \(path) from format 1 was interrupted; start the node to finish it")
+        }
         self.nodeID = identity.nodeID
         self.address = identity.address
         self.directory = DirectoryID(rawValue: identity.directoryID)
@@ -42,7 +46,7 @@ package struct DirectoryReport: Sendable {
             self.lastIndex = log.lastIndex
             self.lastTerm = log.lastTerm
             self.neededIndex = log.checkpoints.neededIndex
-            self.configuration = try log.configurations.last.map { try Configuration(decoding: $0.data) }
+            self.configuration = try log.configurations.last.map { try Format1.configuration($0.data) }
         }
         if let snapshot = try SnapshotInstallation.unfinished(in: directory), snapshot.metadata.index > self.lastIndex {
             // The node replaces its log with the snapshot when it starts.

@@ -1,5 +1,4 @@
 import DqliteEngine
-import DqliteLog
 import DqliteProtocol
 import DqliteRaft
 public import NIOCore
@@ -119,15 +118,23 @@ extension DqliteNode {
     /// - Throws: ``DqliteNodeError`` if the servers are invalid or the node has already run.
     public func bootstrap(servers: [DqliteServer]) throws(DqliteNodeError) {
         try self.checkNotRun()
-        guard servers.contains(where: { $0.role == .voter }) else {
-            throw DqliteNodeError(.invalidConfiguration, "at least one server must be a voter")
-        }
+        try Self.check(servers)
         let own = self.configuration.advertisedAddress ?? self.configuration.address
         guard let server = servers.first(where: { $0.address == own }),
             self.configuration.id.map({ $0 == server.id }) ?? true
         else {
             throw DqliteNodeError(
                 .invalidConfiguration, "the servers do not include this node with its ID and its address, \(own)")
+        }
+        let founders = Founders(
+            servers.map { Founders.Founder(address: $0.address.description, id: $0.id, role: $0.role.server) })
+        self.founders.withLock { $0 = founders }
+    }
+
+    /// Throws an error if the servers cannot be the members of a cluster.
+    static func check(_ servers: [DqliteServer]) throws(DqliteNodeError) {
+        guard servers.contains(where: { $0.role == .voter }) else {
+            throw DqliteNodeError(.invalidConfiguration, "at least one server must be a voter")
         }
         guard Set(servers.map(\.id)).count == servers.count, !servers.contains(where: { $0.id == 0 }),
             Set(servers.map(\.address)).count == servers.count
@@ -136,87 +143,12 @@ extension DqliteNode {
                 .invalidConfiguration, "the IDs and addresses of the servers must be unique, and no ID may be zero")
         }
         for server in servers { _ = try server.address.tcpEndpoint("the address of server \(server.id)") }
-        let founders = Founders(
-            servers.map { Founders.Founder(address: $0.address.description, id: $0.id, role: $0.role.server) })
-        self.founders.withLock { $0 = founders }
-    }
-
-    /// Creates a new cluster from the data of this node, which becomes its only member. Use this only if a majority of
-    /// the voters is permanently lost.
-    ///
-    /// Call this on the surviving node with the most complete log, before ``run()``. Entries that only other nodes have
-    /// are lost. All other nodes must join the new cluster with empty data directories, because their data belongs to
-    /// the old cluster.
-    ///
-    /// - Returns: This node, as a member of the new cluster.
-    /// - Throws: ``DqliteNodeError`` if the data directory is in use or does not belong to a cluster, or if the node
-    ///   was still receiving its data.
-    @discardableResult public func recover() async throws -> DqliteServer {
-        try self.checkNotRun()
-        return try await Self.blocking { [configuration = self.configuration] in
-            let path = configuration.dataDirectory
-            let noNode = DqliteNodeError(.dataDirectory, "\(path) does not belong to a node")
-            // Check this first, because locking a missing directory creates it.
-            guard try SnapshotFiles.exists(path + "/identity") else { throw noNode }
-            let directory = try DataDirectory(path: path)
-            guard let identity = try directory.identity(), let address = DqliteAddress(identity.address) else {
-                throw noNode
-            }
-            if let id = configuration.id { try directory.check(belongsTo: id) }
-            do {
-                let log = try Log(directory: directory.log, configuration: configuration.log)
-                defer { log.close() }
-                // Finish an installation that a crash has interrupted. Otherwise, the next start would either replace
-                // the new configuration with that of the snapshot, or consider the snapshot outdated.
-                if let installation = try SnapshotInstallation.find(in: directory) {
-                    _ = try installation.install(into: log)
-                }
-                // This changes only the log, and appends the new configuration as its last step. A crash therefore
-                // leaves either the old cluster or the new one.
-                try log.recover(identity)
-            } catch {
-                throw DqliteNodeError(.dataDirectory, "cannot recover the node", error)
-            }
-            withExtendedLifetime(directory) {}
-            return DqliteServer(id: identity.nodeID, address: address)
-        }
     }
 
     func checkNotRun() throws(DqliteNodeError) {
         guard !self.wasRun.load(ordering: .relaxed) else {
             throw DqliteNodeError(.stopped, "the node has already run; call this method before run()")
         }
-    }
-}
-
-extension Log {
-    /// Appends the configuration of a new cluster with one member.
-    fileprivate func recover(_ identity: NodeIdentity) throws {
-        let status = self.status
-        guard status.lastIndex > .zero, let old = try self.start.configurations.last?.configuration else {
-            throw DqliteNodeError(.dataDirectory, "the data directory does not belong to a cluster")
-        }
-        let needed = status.checkpoints.neededIndex
-        guard needed <= status.lastIndex else {
-            throw DqliteNodeError(
-                .dataDirectory,
-                "this node was still receiving its data: its databases contain parts of transactions up to entry "
-                    + "\(needed), but its log ends at entry \(status.lastIndex); use the data of another node")
-        }
-        // The new cluster has the creation time of the old one. Otherwise, this node would stop when a former member
-        // contacts it: see ``Greeter/admit(_:_:)``.
-        let cluster = identity.cluster(with: old)?.recovered() ?? .new()
-        let server = Configuration.Server(
-            id: NodeID(identity.nodeID), address: identity.address, role: .voter,
-            directory: DirectoryID(rawValue: identity.directoryID))
-        // Use a new term, because lost members may have different entries in the last one.
-        let term = Term(max(self.hardState.term, status.lastTerm).rawValue + 1)
-        try self.save(HardState(term: term))
-        try self.appendAndWait([
-            Entry(
-                index: status.lastIndex.next, term: term, kind: .configuration,
-                data: Configuration(cluster: cluster, servers: [server]).encoded())
-        ])
     }
 }
 

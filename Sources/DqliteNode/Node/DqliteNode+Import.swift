@@ -18,6 +18,9 @@ extension DqliteNode {
             do {
                 try Engine.checkFileName(name)
                 let directory = try DataDirectory(path: configuration.dataDirectory)
+                guard try !directory.hasFormat1, try !Format1Conversion(directory: directory).isInterrupted else {
+                    throw DqliteNodeError(.dataDirectory, "the data directory is already in use; import into a new one")
+                }
                 let identity =
                     try directory.identity()
                     ?? directory.setIdentity(

@@ -291,11 +291,12 @@ public final class DqliteNode: Service {
         let logger = self.logger
         return try await Self.blocking { [configuration = self.configuration] in
             do {
+                var node = try directory.prepare(node, log: configuration.log, logger: logger)
                 let identity =
                     try directory.identity()
                     ?? directory.setIdentity(nodeID: node.id, address: node.address)
                 let promise = Duration.microseconds(Int64(clamping: identity.promise))
-                var (configuration, node) = (configuration, node)
+                var configuration = configuration
                 if forms { configuration.start = .wait }
                 node.directory = DirectoryID(rawValue: identity.directoryID)
                 let member = try Member(

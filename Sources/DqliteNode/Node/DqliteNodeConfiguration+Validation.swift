@@ -1,3 +1,5 @@
+import DqliteProtocol
+
 extension DqliteNodeConfiguration {
     /// The name under which a setting was read, and the value that it then had.
     struct Spelling: Sendable {
@@ -50,7 +52,10 @@ extension DqliteNodeConfiguration {
             let join = self.name(of: .join)
             guard !addresses.isEmpty else { throw Self.error("\(join) needs at least one address to join") }
             for address in addresses { _ = try address.tcpEndpoint("an address to join (\(join))") }
-            if let host = own.host, DqliteAddress.wildcards.contains(host) {
+            if let host = own.host, DqliteAddress.wildcards.contains(host),
+                // A node of format 1 could join with such an address, which works if all nodes share a machine.
+                (try? DataDirectory(reading: self.dataDirectory).identity())?.address != own.description
+            {
                 throw Self.error(
                     "the other nodes cannot connect to \(own); set the address of this node "
                         + "(\(self.name(of: .advertise)))")

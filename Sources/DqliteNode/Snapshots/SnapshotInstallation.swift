@@ -26,7 +26,7 @@ struct SnapshotInstallation: Sendable {
 
     static let files = "/databases"
     static let record = "/record"
-    private static let maximumRecordSize = 64 << 20
+    static let maximumRecordSize = 64 << 20
 
     /// The last entry that all files contain, and the cluster configuration at that entry.
     let metadata: SnapshotMetadata
@@ -175,7 +175,7 @@ extension InstallationRecord {
     fileprivate func metadata() throws(Configuration.DecodingError) -> SnapshotMetadata {
         SnapshotMetadata(
             index: LogIndex(self.lastIndex), term: Term(self.lastTerm),
-            configuration: try Configuration(decoding: self.configuration),
+            configuration: try Format1.configuration(self.configuration),
             configurationIndex: LogIndex(self.configurationIndex))
     }
 }
