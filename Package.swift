@@ -368,7 +368,7 @@ let package = Package(
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
-            swiftSettings: settings),
+            exclude: ["Releases/Fixtures", "Releases/record.py"], swiftSettings: settings),
     ],
     swiftLanguageModes: [.v6]
 )

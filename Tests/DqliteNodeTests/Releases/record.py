@@ -1,0 +1,230 @@
+#!/usr/bin/env python3
+"""Records the data directories and the command-line interface of a release, for the tests in this folder.
+
+Usage: record.py PROGRAM RELEASE
+
+PROGRAM is the program `dqlite`, built from the release. The files go to Fixtures/RELEASE. Each archive contains a data
+directory for each node, named after its ID, and statements.sql with the statements that the cluster has acknowledged.
+Add the release's environment variables to variables.txt in that folder. Never record an existing release again.
+"""
+
+import json
+import random
+import shutil
+import socket
+import struct
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from pathlib import Path
+
+OPEN, EXEC_SQL, ADD = 3, 8, 12
+FAILURE = 0
+
+
+def text(value):
+    data = value.encode() + b"\0"
+    return data + bytes(-len(data) % 8)
+
+
+def word(value):
+    return struct.pack("<Q", value)
+
+
+def free_address():
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{probe.getsockname()[1]}"
+
+
+def wait_until(condition, pause=0.02):
+    deadline = time.monotonic() + 60
+    while not condition():
+        if time.monotonic() > deadline:
+            raise TimeoutError("the nodes did not reach the expected state")
+        time.sleep(pause)
+
+
+class Connection:
+    """A client in the dqlite encoding."""
+
+    def __init__(self, address):
+        host, port = address.split(":")
+        self.socket = socket.create_connection((host, int(port)), timeout=60)
+        self.socket.sendall(word(1))
+
+    def send(self, kind, body):
+        self.socket.sendall(struct.pack("<IBBH", len(body) // 8, kind, 0, 0) + body)
+
+    def call(self, kind, body):
+        self.send(kind, body)
+        with self.socket.makefile("rb") as stream:
+            words, kind, _, _ = struct.unpack("<IBBH", stream.read(8))
+            body = stream.read(8 * words)
+        if kind == FAILURE:
+            raise RuntimeError(body[8:].rstrip(b"\0").decode())
+        return body
+
+
+class Cluster:
+    """Nodes in a temporary folder. Node 1 is the leader."""
+
+    def __init__(self, program, folder):
+        self.program, self.folder = program, folder
+        self.addresses, self.processes, self.statements = {}, {}, []
+        self.random = random.Random(1)
+
+    def start(self, node, role="voter", waits=True):
+        address = self.addresses.setdefault(node, free_address())
+        arguments = ["node", "--id", str(node), "--address", address, "--data-dir", self.folder / str(node)]
+        arguments += ["--log-segment-size", "1MiB", "--log-level", "error"]
+        if node != 1:
+            arguments += ["--join", self.addresses[1], "--role", role]
+        self.processes[node] = subprocess.Popen([self.program, *arguments], stdout=subprocess.PIPE)
+        if waits and not self.processes[node].stdout.readline().startswith(b"READY"):
+            raise RuntimeError(f"node {node} did not start")
+
+    def end(self, *nodes, kills):
+        processes = [self.processes.pop(node) for node in nodes]
+        for process in processes:
+            process.kill() if kills else process.terminate()
+        for process in processes:
+            process.wait()
+
+    def connect(self):
+        connection = Connection(self.addresses[1])
+        connection.call(OPEN, text("test") + word(0) + text(""))
+        return connection
+
+    def execute(self, *statements):
+        connection = self.connect()
+        for statement in statements:
+            connection.call(EXEC_SQL, word(0) + text(statement))
+            self.statements.append(statement + ";\n")
+
+    def create(self):
+        self.start(1)
+        self.execute(
+            "CREATE TABLE items (id INTEGER PRIMARY KEY, name TEXT, price REAL, picture BLOB)",
+            "CREATE INDEX items_by_name ON items (name)",
+            "CREATE TABLE scratch (value)",
+        )
+        self.write()
+
+    def write(self):
+        for _ in range(6):
+            number = self.random.randrange(1 << 40)
+            picture = self.random.choice(["NULL", f"x'{self.random.randbytes(9).hex()}'", "zeroblob(5000)"])
+            self.execute(f"INSERT INTO items VALUES (NULL, 'größe ''{number}''', {number % 999}.25, {picture})")
+        self.execute(
+            "UPDATE items SET price = price + 1 WHERE id % 3 = 0",
+            "DELETE FROM items WHERE id = (SELECT max(id) - 2 FROM items)",
+        )
+
+    def log_contains(self, node, value):
+        return any(value.encode() in path.read_bytes() for path in (self.folder / str(node)).glob("log/segment-*"))
+
+
+def single_stopped(cluster):
+    cluster.create()
+    cluster.end(1, kills=False)
+
+
+def single_killed(cluster):
+    """All rows are only in the log."""
+    cluster.create()
+    cluster.end(1, kills=True)
+
+
+def cluster_stopped(cluster):
+    cluster.create()
+    cluster.start(2)
+    cluster.start(3)
+    cluster.write()
+    cluster.end(3, 2, 1, kills=False)
+
+
+def cluster_killed(cluster):
+    """Node 3 lags. Node 1 and the standby, 4, end with a transaction and a configuration that are not committed."""
+    cluster.create()
+    for node, role in [(2, "voter"), (3, "voter"), (4, "standby"), (5, "spare")]:
+        cluster.start(node, role)
+    cluster.write()
+    cluster.end(3, kills=True)
+    cluster.write()
+    writer, administrator, address = cluster.connect(), cluster.connect(), free_address()
+    cluster.end(2, kills=True)
+    writer.send(EXEC_SQL, word(0) + text("INSERT INTO scratch VALUES ('un' || 'committed')"))
+    administrator.send(ADD, word(9) + text(address))
+    wait_until(lambda: all(cluster.log_contains(n, v) for n in (1, 4) for v in ("uncommitted", address)))
+    cluster.end(1, 4, 5, kills=True)
+
+
+def snapshot(cluster):
+    """Node 1 has truncated its log, node 2 has installed a snapshot, and node 3 was killed while installing one."""
+    cluster.create()
+    first = cluster.folder / "1/log/segment-0000000000000001"
+    for letter in "abc":
+        cluster.execute("DELETE FROM scratch", f"INSERT INTO scratch VALUES (printf('%.*c', 400000, '{letter}'))")
+    cluster.execute("DELETE FROM scratch")
+    # An idle node writes a checkpoint after 30 seconds, and then truncates its log.
+    wait_until(lambda: not first.exists())
+    cluster.start(2)
+    cluster.write()
+    installing = cluster.folder / "3/installing"
+    while not installing.exists():
+        shutil.rmtree(installing.parent, ignore_errors=True)
+        cluster.start(3, "standby", waits=False)
+        wait_until(lambda: installing.exists() or (installing.parent / "databases/test").exists(), pause=0)
+        cluster.end(3, kills=True)
+    cluster.write()
+    cluster.end(1, 2, kills=True)
+
+
+def anonymous(member):
+    member.uid = member.gid = member.mtime = 0
+    member.uname = member.gname = ""
+    return member
+
+
+def record(case, program, target):
+    with tempfile.TemporaryDirectory() as folder:
+        cluster = Cluster(program, Path(folder))
+        try:
+            case(cluster)
+        finally:
+            cluster.end(*cluster.processes, kills=True)
+        (cluster.folder / "statements.sql").write_text("".join(cluster.statements), encoding="utf-8")
+        with tarfile.open(target / (case.__name__.replace("_", "-") + ".tar.gz"), "w:gz") as archive:
+            for path in sorted(cluster.folder.iterdir()):
+                archive.add(path, path.name, filter=anonymous)
+
+
+def flags(command, path):
+    """Yields a line for each subcommand and each of its flags, with "VALUE" if the flag takes one."""
+    for argument in command.get("arguments", []):
+        for name in argument.get("names", []):
+            if name["kind"] == "long" and name["name"] != "help":
+                yield " ".join([*path, "--" + name["name"]] + ["VALUE"] * (argument["kind"] == "option"))
+    for subcommand in command.get("subcommands", []):
+        if subcommand["commandName"] != "help":
+            yield " ".join([*path, subcommand["commandName"]])
+            yield from flags(subcommand, [*path, subcommand["commandName"]])
+
+
+def main():
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    program, target = sys.argv[1], Path(__file__).parent / "Fixtures" / sys.argv[2]
+    target.mkdir()
+    interface = json.loads(subprocess.check_output([program, "--experimental-dump-help"]))
+    (target / "flags.txt").write_text("".join(line + "\n" for line in flags(interface["command"], [])))
+    (target / "variables.txt").touch()
+    for case in [single_stopped, single_killed, cluster_stopped, cluster_killed, snapshot]:
+        record(case, program, target)
+
+
+if __name__ == "__main__":
+    main()
