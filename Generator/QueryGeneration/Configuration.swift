@@ -1,48 +1,70 @@
 /// The settings in the file `queries.conf`, which control the generated code.
 ///
-/// Each line is a comment with `#`, or a setting:
+/// Each line is a setting, and `#` starts a comment:
 /// ```
 /// access: public
 /// import: Money
-/// type: MONEY Decimal
-/// column: bookmark.id BookmarkID
+/// type: DATETIME Date unix-seconds
+/// column: bookmark.url URL
+/// id: bookmark.id BookmarkID
 /// enum: bookmark.state BookmarkState
 /// enum: bookmark.priority Priority low normal high
+/// rows: conforming
 /// ```
 struct Configuration {
     /// A setting that gives a column a Swift type.
     struct ColumnType {
+        enum Kind: String {
+            case column
+            /// The type also applies to the columns that refer to this one, and to `:lastid`.
+            case id
+            /// The type is an enum to generate.
+            case `enum`
+        }
+
         var table: String
         var column: String
-        var type: String
-        /// Whether the type is an enum to generate.
-        var isEnum: Bool
+        var type: TypeSpelling
+        var kind: Kind
         /// The names of the enum's cases. If this is empty, the names come from the values.
         var cases: [String]
         var offset: Int
     }
 
+    let file: SourceFile?
     private(set) var access = ""
     private(set) var imports: [String] = []
-    /// Swift types, by declared type in uppercase.
-    private(set) var types: [String: String] = [:]
+    /// Swift types, by ``TypeMap/key(_:)`` of the declared type.
+    private(set) var types: [String: TypeSpelling] = [:]
+    /// The declared types in ``types``, with their places in the file.
+    private(set) var declaredTypes: [SourceFile.Word] = []
     private(set) var columns: [ColumnType] = []
+    /// Whether all rows with types of the application get conditional conformances.
+    private(set) var hasConformingRows = false
 
-    private static let keys = ["access", "import", "type", "column", "enum"]
     private static let accessLevels = ["internal", "package", "public"]
 
     init(_ file: SourceFile?, _ diagnostics: inout Diagnostics) {
+        self.file = file
         guard let file else { return }
+        var offsets: [String: Int] = [:]
         for line in file.lines {
-            let words = file.words(in: line)
-            guard let first = words.first, !first.text.hasPrefix("#") else { continue }
-            do throws(Mistake) { try self.apply(first, words.dropFirst()) } catch {
+            let words = Array(file.words(in: line).prefix { !$0.text.hasPrefix("#") })
+            guard let first = words.first else { continue }
+            do throws(Mistake) {
+                guard let subject = try self.apply(first, words.dropFirst()),
+                    let earlier = offsets.updateValue(first.offset, forKey: subject)
+                else { continue }
+                diagnostics.warning(file, earlier, "a later line replaces this setting; remove one of them")
+            } catch {
                 diagnostics.error(file, error.offset, error.message)
             }
         }
     }
 
-    private mutating func apply(_ key: SourceFile.Word, _ words: ArraySlice<SourceFile.Word>) throws(Mistake) {
+    /// - Returns: The subject of the setting, if another line can replace it.
+    private mutating func apply(_ key: SourceFile.Word, _ words: ArraySlice<SourceFile.Word>) throws(Mistake) -> String?
+    {
         let name = key.text.hasSuffix(":") ? String(key.text.dropLast()) : key.text
         let values = words.map(\.text)
         switch (name, values.count) {
@@ -51,25 +73,59 @@ struct Configuration {
                 throw Mistake(words[1].offset, "expected internal, package, or public")
             }
             self.access = values[0] == "internal" ? "" : values[0] + " "
-        case ("import", 1): self.imports.append(values[0])
-        case ("type", 2...): self.types[values.dropLast().joined(separator: " ").uppercased()] = values.last
-        case ("column", 2), ("enum", 2...):
-            let parts = values[0].split(separator: ".")
-            guard parts.count == 2 else { throw Mistake(words[1].offset, "expected TABLE.COLUMN") }
-            self.columns.append(
-                ColumnType(
-                    table: String(parts[0]), column: String(parts[1]), type: values[1], isEnum: name == "enum",
-                    cases: Array(values.dropFirst(2)), offset: words[1].offset))
-        case _ where Self.keys.contains(name):
-            throw Mistake(key.offset, "expected \(Self.examples[name]!)")
+            return name
+        case ("import", 1) where values[0].split(separator: ".").allSatisfy { SwiftName.isIdentifier(String($0)) }:
+            self.imports.append(values[0])
+            return nil
+        case ("rows", 1) where values[0] == "conforming":
+            self.hasConformingRows = true
+            return nil
+        case ("type", 2...) where TypeSpelling.joinedInBrackets(words).count > 1:
+            return "type " + (try self.addType(TypeSpelling.joinedInBrackets(words)))
+        case ("column", 2...), ("id", 2...), ("enum", 2...):
+            try self.addColumn(ColumnType.Kind(rawValue: name) ?? .column, Array(words))
+            return "column " + values[0].lowercased()
         default:
-            throw Mistake(key.offset, "unknown setting \(name)" + Suggestion.hint(for: name, in: Self.keys))
+            if let example = Self.examples[name] { throw Mistake(key.offset, "expected \"\(name): \(example)\"") }
+            throw Mistake(
+                key.offset, "unknown setting \(name)" + Suggestion.hint(for: name, in: Self.examples.keys.sorted()))
         }
     }
 
+    private mutating func addType(_ words: [SourceFile.Word]) throws(Mistake) -> String {
+        // A declared type can have several words. Unlike a Swift type, a form starts with a lowercase letter.
+        let last = words[words.count - 1].text
+        let hasForm = words.count > 2 && last.first?.isLowercase == true && !last.contains { $0 == "_" || $0 == "." }
+        let count = words.count - (hasForm ? 2 : 1)
+        let declared = TypeMap.key(words[..<count].map(\.text).joined(separator: " "))
+        self.types[declared] = try Self.type(words[count...])
+        self.declaredTypes.append(SourceFile.Word(text: declared, offset: words[0].offset))
+        return declared
+    }
+
+    private mutating func addColumn(_ kind: ColumnType.Kind, _ words: [SourceFile.Word]) throws(Mistake) {
+        let parts = words[0].text.split(separator: ".")
+        guard parts.count == 2 else { throw Mistake(words[0].offset, "expected TABLE.COLUMN") }
+        let cases = kind == .enum ? words[2...] : []
+        for word in kind == .enum ? words[1...] : [] where !SwiftName.isName(word.text) {
+            throw Mistake(word.offset, "\(word.text) cannot be the name of an enum or a case")
+        }
+        self.columns.append(
+            ColumnType(
+                table: String(parts[0]), column: String(parts[1]),
+                type: kind == .enum ? TypeSpelling(name: words[1].text) : try Self.type(words[1...]), kind: kind,
+                cases: cases.map(\.text), offset: words[0].offset))
+    }
+
+    /// Parses a type. The schema determines whether a column can be NULL, so a question mark is part of the type.
+    private static func type(_ words: ArraySlice<SourceFile.Word>) throws(Mistake) -> TypeSpelling {
+        var type = try TypeSpelling(words)
+        if type.isOptional == true, type.form == nil { type.name += "?" }
+        return type
+    }
+
     private static let examples = [
-        "access": "\"access: public\"", "import": "\"import: MODULE\"",
-        "type": "\"type: DECLARED_TYPE SWIFT_TYPE\"", "column": "\"column: TABLE.COLUMN SWIFT_TYPE\"",
-        "enum": "\"enum: TABLE.COLUMN SWIFT_TYPE\"",
+        "access": "public", "import": "MODULE", "rows": "conforming", "type": "DECLARED_TYPE SWIFT_TYPE",
+        "column": "TABLE.COLUMN SWIFT_TYPE", "id": "TABLE.COLUMN SWIFT_TYPE", "enum": "TABLE.COLUMN SWIFT_TYPE",
     ]
 }

@@ -52,7 +52,7 @@ public struct QueryGeneration: Sendable {
         FunctionCall.declareVariadic(in: database)
         do throws(SQLError) {
             var schema = try Schema(database, types: TypeMap(settings.types))
-            let enums = self.apply(settings, configuration, to: &schema, database)
+            let enums = try schema.apply(settings, database, &self.log)
             guard !self.log.hasErrors else { return }
             self.generate(queries, settings, QueryAnalyzer(database: database, schema: schema))
             var file = SwiftFile(source: "Migrations", settings, types: [])
@@ -63,39 +63,6 @@ public struct QueryGeneration: Sendable {
             self.log.error(migrations.last ?? SourceFile(path: "Migrations", bytes: []), 0, error.message)
         }
         if self.log.hasErrors { self.files = [] }
-    }
-
-    /// Sets the types of columns from the configuration. Returns the enums to generate.
-    private mutating func apply(
-        _ settings: Configuration, _ file: SourceFile?, to schema: inout Schema, _ database: Database
-    ) -> [ColumnEnum] {
-        var enums: [ColumnEnum] = []
-        for setting in settings.columns {
-            do throws(Mistake) {
-                guard let table = schema.table(setting.table) else {
-                    let hint = Suggestion.hint(for: setting.table, in: schema.tables.map(\.name))
-                    throw Mistake(setting.offset, "no such table: \(setting.table)\(hint)")
-                }
-                guard schema.setType(setting.type, ofColumn: setting.column, in: setting.table) else {
-                    let names = table.columns.map { schema.columns[$0].name }
-                    let hint = Suggestion.hint(for: setting.column, in: names)
-                    throw Mistake(setting.offset, "no such column: \(setting.table).\(setting.column)\(hint)")
-                }
-                guard setting.isEnum else { continue }
-                let new = try ColumnEnum(setting, database)
-                guard let known = enums.first(where: { $0.name == new.name }) else {
-                    enums.append(new)
-                    continue
-                }
-                guard known.hasSameCases(as: new) else {
-                    throw Mistake(
-                        setting.offset, "another column has the enum \(new.name) with other values; rename one of them")
-                }
-            } catch {
-                if let file { self.log.error(file, error.offset, error.message) }
-            }
-        }
-        return enums
     }
 
     private mutating func generate(_ files: [SourceFile], _ settings: Configuration, _ analyzer: QueryAnalyzer) {
@@ -138,17 +105,16 @@ public struct QueryGeneration: Sendable {
     }
 
     private static func code(_ functions: [QueryFunction], _ source: SourceFile, _ settings: Configuration) -> String {
-        let types = functions.flatMap { $0.parameters.map(\.type) + $0.columns.map(\.type) }
         var file = SwiftFile(
             source: (source.subfolders + ["\(source.name).sql"]).joined(separator: "/"), settings,
-            types: Set(types.map { $0.hasSuffix("?") ? String($0.dropLast()) : $0 }))
-        for function in functions { FunctionCode(function: function, settings: settings).writeRow(&file) }
+            types: Set(functions.flatMap(\.typeNames)))
+        for function in functions { RowCode(function, settings)?.write(&file) }
         guard !functions.isEmpty else { return file.text }
         file.line()
         file.block("extension DqliteQueryable") { file in
             for (index, function) in functions.enumerated() {
                 if index > 0 { file.line() }
-                FunctionCode(function: function, settings: settings).writeFunction(&file)
+                FunctionCode(function: function, settings: settings).write(&file)
             }
         }
         return file.text

@@ -285,8 +285,9 @@ extension Interpreter {
             }
             for index in 0..<count where index < fields.count {
                 let (register, field) = (instruction.p3 + index, fields[index])
-                let value = Value(classes: field.classes, origin: field.origin)
-                if field.parameters.isEmpty { self.use(state, register, at: position << 8 | index, Use(value)) }
+                var use = Use(Value(classes: field.classes, origin: field.origin))
+                use.checksUniqueness = instruction.opcode == .noConflict
+                if field.parameters.isEmpty { self.use(state, register, at: position << 8 | index, use) }
                 let key = self.read(register, state)
                 guard key.parameter == 0 else { continue }
                 for parameter in field.parameters {
@@ -294,6 +295,16 @@ extension Interpreter {
                 }
             }
         }
+    }
+
+    /// Gives a parameter the type of an `id:` setting if its register becomes the rowid of a row.
+    func useAsID(_ register: Int, at position: Int, _ state: MachineState) {
+        guard let insert = self.program[position...].first(where: { $0.opcode == .insert && $0.p3 == register }) else {
+            return
+        }
+        let rowID = self.relations[max(0, self.relation(of: insert.p1, state))].rowID
+        guard let column = rowID.column, self.schema.columns[column].isID else { return }
+        self.use(state, register, at: position, Use(strength: .stored, classes: .integer, origin: rowID))
     }
 
     private func updateVirtualTable(_ instruction: Instruction, _ position: Int, _ state: MachineState) {

@@ -35,6 +35,7 @@ extension Interpreter {
         case .eq, .ne, .lt, .le, .gt, .ge: return self.runComparison(instruction, position, &state)
         case .mustBeInt:
             self.use(state, p1, at: position, Use(strength: .expression, classes: .integer))
+            self.useAsID(p1, at: position, state)
             if p2 > 0 { self.enter(p2, state) }
             guard self.refine(p1, isNull: false, &state) else { return nil }
             var value = self.read(p1, state)

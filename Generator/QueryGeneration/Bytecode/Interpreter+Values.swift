@@ -83,6 +83,11 @@ extension Interpreter {
         case .memMax, .addImm: self.write(p1, Value(classes: .integer, origin: .unknown), &state)
         case .realAffinity: self.convert(p1, to: "E", &state)
         case .affinity: self.convert(instruction.p4, from: p1, &state)
+        case .typeCheck:
+            // A STRICT table converts the values of a row before it checks them.
+            let affinities = ["INT": "D", "INTEGER": "D", "REAL": "E", "TEXT": "B"]
+            let columns = self.schema.columns[self.schema.table(instruction.p4)?.columns ?? 0..<0].filter(\.isStored)
+            self.convert(columns.map { affinities[$0.declaredType.uppercased()] ?? "A" }.joined(), from: p1, &state)
         case .cast: self.runCast(instruction, position, &state)
         case .add, .subtract, .multiply, .divide, .remainder, .bitAnd, .bitOr, .shiftLeft, .shiftRight, .concat, .and,
             .or, .not, .bitNot, .isTrue, .zeroOrNull:

@@ -18,6 +18,8 @@ final class Interpreter {
         var isCondition = false
         /// Whether the instruction implements IS or IS NOT, which can compare NULL.
         var comparesNull = false
+        /// Whether the instruction checks a UNIQUE constraint, which allows NULL.
+        var checksUniqueness = false
     }
 
     /// The rows that a cursor reads.

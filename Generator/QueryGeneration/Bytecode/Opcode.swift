@@ -12,7 +12,7 @@ enum Opcode: UInt8, CaseIterable {
     case integer, int64, real, string8, string, null, softNull, blob, variable, move, copy, sCopy, intCopy
     case add, subtract, multiply, divide, remainder, bitAnd, bitOr, shiftLeft, shiftRight, concat, addImm, mustBeInt
     case realAffinity, cast, and, or, not, bitNot, isTrue, zeroOrNull, affinity, function, pureFunc, collSeq
-    case aggStep, aggInverse, aggValue, aggFinal, offsetLimit, memMax
+    case aggStep, aggInverse, aggValue, aggFinal, offsetLimit, memMax, typeCheck
     /// Writes an integer to P2.
     case writesInteger
     /// Writes a value of unknown type to P2.
@@ -61,7 +61,7 @@ enum Opcode: UInt8, CaseIterable {
                 """
                 Transaction TableLock Noop Explain Trace Close ColumnsUsed FkCheck ResetCount FkCounter CursorLock \
                 CursorUnlock Permutation Compare Expire SeekHit RowCell IdxDelete FinishSeek FilterAdd VBegin \
-                ReleaseReg CursorHint Abortable RowSetAdd SetSubtype ClrSubtype TypeCheck Clear
+                ReleaseReg CursorHint Abortable RowSetAdd SetSubtype ClrSubtype Clear
                 """
             ),
         ]
@@ -87,7 +87,7 @@ enum Opcode: UInt8, CaseIterable {
     var usesP4: Bool {
         switch self {
         case .function, .pureFunc, .aggStep, .aggInverse, .aggValue, .aggFinal, .affinity, .makeRecord, .vOpen,
-            .vUpdate,
+            .vUpdate, .typeCheck,
             .seekGE, .seekGT, .seekLE, .seekLT, .found, .notFound, .noConflict, .idxLE, .idxGT, .idxLT, .idxGE, .real,
             .int64, .variable:
             true

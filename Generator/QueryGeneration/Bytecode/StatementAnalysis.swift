@@ -8,21 +8,51 @@ struct StatementAnalysis {
         /// Whether the parameter is stored, all columns that receive it can be NULL, and it is compared with columns
         /// only by IS and IS NOT.
         var isNullable = false
+        /// The same, but `false` for a UNIQUE column, as in the first release.
+        var wasNullable = false
         /// The types that the parameter's uses require, with their columns, if the types contradict each other.
         var conflict: [String] = []
     }
 
-    struct Column {
+    struct Column: Equatable {
         var type: SwiftType
         var canBeNull: Bool
+        /// The column of a table that the values come from.
+        var source: Int?
     }
 
-    private let program: [Instruction]?
+    private var program: [Instruction]?
+    /// The program with the instructions for AUTOINCREMENT, or `nil` if it has none.
+    private var completeProgram: [Instruction]?
     private let schema: Schema
 
     init(_ sql: String, in database: Database, _ schema: Schema) throws(SQLError) {
         self.program = try Instruction.program(of: sql, in: database)
         self.schema = schema
+        guard var program = self.program else { return }
+        // The instructions that load and save the counters of AUTOINCREMENT borrow cursor 0, which would hide the table
+        // that the statement opens with it. They do not affect results or parameters, so skip them, up to their Close.
+        let counters: [[Opcode]] = [
+            [.openRead, .string8, .null, .rewind, .column, .ne, .rowid, .column, .addImm],
+            [.openWrite, .notNull, .writesInteger, .makeRecord, .insert],
+        ]
+        for start in program.indices where program[start].p2 == schema.sequenceRoot {
+            guard counters.contains(where: program[start...].lazy.map(\.opcode).starts(with:)) else { continue }
+            self.completeProgram = self.program
+            for index in start..<program.count {
+                if program[index].opcode == .noop { break }
+                program[index].opcode = .noop
+            }
+        }
+        self.program = program
+    }
+
+    /// The analysis of the first release, which knew no types in tables with AUTOINCREMENT, or `nil` if it is the same.
+    var released: StatementAnalysis? {
+        guard let program = self.completeProgram else { return nil }
+        var analysis = self
+        analysis.program = program
+        return analysis
     }
 
     /// Determines how the statement uses its parameters.
@@ -45,17 +75,21 @@ struct StatementAnalysis {
         var result = Parameter(column: decisive.lazy.compactMap(\.origin.column).first)
         // Ignore uses in expressions, because an expression can belong to a generated column, not to the statement.
         let stores = uses.filter { $0.strength == .stored }
+        let comparisons = uses.filter { $0.strength == .column && !$0.comparesNull }
         result.isNullable =
-            !stores.isEmpty && stores.allSatisfy(\.classes.canBeNull)
-            && !uses.contains { $0.strength == .column && !$0.comparesNull }
+            !stores.isEmpty && stores.allSatisfy(\.classes.canBeNull) && comparisons.allSatisfy(\.checksUniqueness)
+        result.wasNullable = result.isNullable && comparisons.isEmpty
         var types: [SwiftType] = []
         var names: [String] = []
         for use in decisive {
             let type = self.type(use)
-            if types.contains(where: { $0.name == type.name }) { continue }
+            if types.contains(where: { $0.name == type.name && $0.form ?? .standard == type.form ?? .standard }) {
+                continue
+            }
             types.append(type)
             let column = use.origin.column.map { self.schema.columns[$0] }
-            names.append(type.name + (column.map { " (\($0.table).\($0.name))" } ?? ""))
+            let form = type.form.map { " " + $0.rawValue } ?? ""
+            names.append(type.name + form + (column.map { " (\($0.table).\($0.name))" } ?? ""))
         }
         if types.count == 1 {
             result.type = types[0]
@@ -102,7 +136,9 @@ struct StatementAnalysis {
         let canBeNull = field.classes.canBeNull
         if let column = field.origin.typeColumn {
             let type = self.schema.columns[column].type
-            if field.classes.notNull.isSubset(of: type.classes) { return Column(type: type, canBeNull: canBeNull) }
+            if field.classes.notNull.isSubset(of: type.classes) {
+                return Column(type: type, canBeNull: canBeNull, source: field.origin.column)
+            }
         }
         return Column(type: self.schema.types.type(of: field.classes), canBeNull: canBeNull)
     }

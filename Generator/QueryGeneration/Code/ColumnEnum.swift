@@ -7,11 +7,7 @@ struct ColumnEnum {
 
     /// Reads the values from the definition of the table.
     init(_ setting: Configuration.ColumnType, _ database: Database) throws(Mistake) {
-        var definition = ""
-        let query = "SELECT sql FROM sqlite_schema WHERE type = 'table' AND lower(name) = "
-        try? database.rows(query + Schema.quoted(setting.table.lowercased())) { definition = $0.text(0) }
-        let file = SourceFile(path: "", text: definition)
-        let sql = SQLText(file, Token.all(in: file.bytes, 0..<file.bytes.count))
+        let sql = database.definitions(of: setting.table).first ?? SQLText("")
         let column = setting.column.lowercased()
         let start = sql.tokens.indices.first { index in
             sql.isWord(index, "CHECK") && sql.isSymbol(index + 1, "(") && sql.name(index + 2)?.lowercased() == column
@@ -20,12 +16,16 @@ struct ColumnEnum {
         guard let start else {
             throw Mistake(setting.offset, "\(setting.table).\(setting.column) needs CHECK (\(setting.column) IN (…))")
         }
-        let values = (start + 5..<sql.end(from: start + 5, depth: sql.depths[start] + 2)).filter {
-            sql.tokens[$0].kind == .string || sql.tokens[$0].kind == .number
-        }
-        let isText = values.allSatisfy { sql.tokens[$0].kind == .string }
-        guard isText || values.allSatisfy({ Int(sql.text($0)) != nil }) else {
+        let list = start + 5..<sql.end(from: start + 5, depth: sql.depths[start] + 2)
+        let items = list.split { sql.isSymbol($0, ",") }.map(Array.init).filter { !sql.isWord($0[0], "NULL") }
+        let texts = items.compactMap { $0.count == 1 && sql.tokens[$0[0]].kind != .word ? sql.name($0[0]) : nil }
+        let isText = texts.count == items.count
+        let values = isText ? texts : items.compactMap { Self.integer($0.map(sql.text).joined()) }
+        guard values.count == items.count, !values.isEmpty else {
             throw Mistake(setting.offset, "the values of an enum must be all text or all integers")
+        }
+        guard Set(values).count == values.count else {
+            throw Mistake(setting.offset, "the values of an enum must differ")
         }
         if !isText, setting.cases.isEmpty {
             throw Mistake(setting.offset, "integers have no names; add a name for each value to this line")
@@ -34,11 +34,10 @@ struct ColumnEnum {
             throw Mistake(
                 setting.offset, "the column has \(values.count) values, but this line has \(setting.cases.count) names")
         }
-        self.name = setting.type
+        self.name = setting.type.name
         self.rawType = isText ? "String" : "Int"
         var cases: [(name: String, value: String)] = []
-        for (index, token) in values.enumerated() {
-            let value = isText ? sql.name(token) ?? "" : sql.text(token)
+        for (index, value) in values.enumerated() {
             let name = setting.cases.isEmpty ? SwiftName.variable(value) : setting.cases[index]
             guard let name, !cases.contains(where: { $0.name == name }) else {
                 throw Mistake(
@@ -47,6 +46,11 @@ struct ColumnEnum {
             cases.append((name, isText ? SwiftFile.quoted(value) : value))
         }
         self.cases = cases
+    }
+
+    /// Returns an integer of SQL, such as `-1` or `0x10`, as a Swift literal, or `nil` if the text is no integer.
+    private static func integer(_ text: String) -> String? {
+        (text.lowercased().hasPrefix("0x") ? Int(text.dropFirst(2), radix: 16) : Int(text)).map { "\($0)" }
     }
 
     /// Returns `true` if another enum has the same cases and values.

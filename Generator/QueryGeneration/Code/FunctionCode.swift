@@ -1,13 +1,29 @@
-/// Writes the Swift function for a statement, and the type of its rows.
+/// Writes the Swift function for a statement.
 struct FunctionCode {
     let function: QueryFunction
     let settings: Configuration
 
-    private var access: String { self.settings.access }
-
-    private var rowParameters: [Int] {
-        self.function.parameters.indices.filter { self.function.parameters[$0].kind == .row }
+    /// Writes the function. If the first release gave it other parameters, that form follows as a deprecated overload.
+    func write(_ file: inout SwiftFile) {
+        file.documentation(self.function.documentation)
+        self.writeFunction(&file)
+        guard let parameters = self.function.releasedParameters else { return }
+        var function = self.function
+        function.parameters = parameters
+        let old = FunctionCode(function: function, settings: self.settings)
+        // A parameter that has become optional accepts the same arguments.
+        guard !old.signature.elementsEqual(self.signature, by: { $0 == $1 || $0 + "?" == $1 }) else { return }
+        let changes = zip(parameters, self.function.parameters).filter { $0.name != $1.name || $0.type != $1.type }
+            .map { "\($0.name) is now \($1.name): \($1.type.spelled)" }
+        file.line()
+        file.line("@available(*, deprecated, message: \(SwiftFile.quoted(changes.joined(separator: "; "))))")
+        // A literal such as "text" fits both forms.
+        file.line("@_disfavoredOverload")
+        old.writeFunction(&file)
     }
+
+    private var parameters: [QueryFunction.Parameter] { self.function.parameters.sorted { $0.position < $1.position } }
+    private var rowParameters: [QueryFunction.Parameter] { self.parameters.filter { $0.kind == .row } }
 
     /// Returns a name that no parameter has.
     private func free(_ name: String) -> String {
@@ -16,83 +32,45 @@ struct FunctionCode {
         return name
     }
 
-    /// The type of an element of the result.
-    private var element: String { self.function.rowType ?? self.function.columns[0].type }
-
-    // MARK: Rows
-
-    /// Standard types that conform to `Hashable`.
-    private static let hashable: Set<String> = [
-        "Bool", "Data", "Date", "DqliteValue", "Double", "Int", "String", "UUID", "[UInt8]",
-    ]
-
-    /// Returns `true` if a type is known to conform to `Hashable`, as all generated enums do.
-    private func isHashable(_ type: String) -> Bool {
-        let type = type.hasSuffix("?") ? String(type.dropLast()) : type
-        return Self.hashable.contains(type) || self.settings.columns.contains { $0.isEnum && $0.type == type }
-    }
-
-    func writeRow(_ file: inout SwiftFile) {
-        guard let type = self.function.rowType, !self.function.sharesRowType else { return }
-        let columns = self.function.columns.map { (name: SwiftName.escaped($0.name), type: $0.type) }
-        let isHashable = columns.allSatisfy { self.isHashable($0.type) }
-        let isCodable = isHashable && !columns.contains { $0.type.hasPrefix("DqliteValue") }
-        let conformances = (isCodable ? ", Codable" : "") + (isHashable ? ", Hashable" : "")
-        file.line()
-        file.documentation(["A row of `\(self.function.name)`."])
-        file.block("\(self.access)struct \(type): DqliteRecord\(conformances)") { file in
-            for column in columns { file.line("\(self.access)var \(column.name): \(column.type)") }
-            file.line()
-            let parameters = columns.map { "\($0.name): \($0.type)" }
-            file.list("\(self.access)init(", parameters, ") {")
-            file.indented { file in for column in columns { file.line("self.\(column.name) = \(column.name)") } }
-            file.line("}")
-            file.line()
-            file.block("\(self.access)init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError)") { file in
-                for column in columns { file.line("self.\(column.name) = try row.decode()") }
-            }
+    /// The declarations of the statement's parameters.
+    private var signature: [String] {
+        let values = self.parameters.filter { $0.kind != .row }.map { parameter in
+            let type = parameter.type.spelled
+            return "\(SwiftName.escaped(parameter.name)): \(parameter.kind == .list ? "[\(type)]" : type)"
         }
+        return self.rowParameters.isEmpty ? values : ["_ \(self.free("rows")): [\(self.rowTuple)]"] + values
     }
 
-    // MARK: Function
-
-    /// The parameter names inside the function contain `call`, so that they do not conflict with SQL parameters.
-    private static let commonParameters = [
-        "options callOptions: DqliteCallOptions = .defaults,",
-        "file callFile: String = #fileID, line callLine: Int = #line",
-    ]
-    private static let commonArguments = "options: callOptions, file: callFile, line: callLine"
-
-    func writeFunction(_ file: inout SwiftFile) {
-        file.documentation(self.function.documentation)
+    private func writeFunction(_ file: inout SwiftFile) {
         // The result of `:many` must be used, because an unread stream would interrupt the statement.
         if !self.function.isReadOnly, self.function.command != .many, self.function.command != .exec {
             file.line("@discardableResult")
         }
-        var parameters = self.function.parameters.filter { $0.kind != .row }.map { parameter in
-            let type = parameter.kind == .list ? "[\(parameter.type)]" : parameter.type
-            return "\(SwiftName.escaped(parameter.name)): \(type)"
-        }
-        if !self.rowParameters.isEmpty { parameters.insert("_ \(self.free("rows")): [\(self.rowTuple)]", at: 0) }
+        let (options, source, line) = (self.free("callOptions"), self.free("callFile"), self.free("callLine"))
         let result = self.result
-        file.line("\(self.access)func \(self.function.name)(")
+        file.line("\(self.settings.access)func \(self.function.name)(")
         file.indented { file in
-            if !parameters.isEmpty { file.list("", parameters, ",") }
-            for line in Self.commonParameters { file.line(line) }
+            if !self.signature.isEmpty { file.wrapped(self.signature, hasTrailingComma: true) }
+            file.line("options \(options): DqliteCallOptions = .defaults,")
+            file.line("file \(source): String = #fileID, line \(line): Int = #line")
         }
         file.block(") async throws(DqliteError)\(result.isEmpty ? "" : " -> " + result)") { file in
             let query = self.free("query")
             self.writeQuery(query, &file)
-            file.line(self.call("\(query), \(Self.commonArguments)"))
+            self.writeCall(query, "options: \(options), file: \(source), line: \(line)", &file)
         }
     }
 
     /// The type of the values for an inserted row.
     private var rowTuple: String {
-        let parameters = self.rowParameters.map { self.function.parameters[$0] }
-        if parameters.count == 1 { return parameters[0].type }
-        return "(" + parameters.map { "\(SwiftName.escaped($0.name)): \($0.type)" }.joined(separator: ", ") + ")"
+        let parameters = self.rowParameters
+        if parameters.count == 1 { return parameters[0].type.spelled }
+        return "(" + parameters.map { "\(SwiftName.escaped($0.name)): \($0.type.spelled)" }.joined(separator: ", ")
+            + ")"
     }
+
+    /// The type of an element of the result.
+    private var element: String { self.function.rowType ?? self.function.columns[0].type.spelled }
 
     private var result: String {
         switch self.function.command {
@@ -101,18 +79,36 @@ struct FunctionCode {
         case .many: "DqliteDecodedRowSequence<\(self.element)>"
         case .exec: ""
         case .execrows, .lastid: "Int"
+        case .execresult: "DqliteExecuteResult"
         }
     }
 
-    private func call(_ arguments: String) -> String {
-        let isSingle = self.function.rowType == nil
-        return switch self.function.command {
-        case .one: "return try await self.\(isSingle ? "value" : "record")(\(arguments))"
-        case .optional: "return try await self.\(isSingle ? "optionalValue" : "optionalRecord")(\(arguments))"
-        case .many: "return try await self.\(isSingle ? "values" : "records")(\(arguments))"
-        case .exec: "_ = try await self.execute(\(arguments))"
-        case .execrows: "return Int(try await self.execute(\(arguments)).changes)"
-        case .lastid: "return Int(try await self.execute(\(arguments)).lastInsertRowID)"
+    private func writeCall(_ query: String, _ options: String, _ file: inout SwiftFile) {
+        let command = self.function.command
+        let execute = "try await self.execute(\(query), \(options))"
+        switch command {
+        case .exec: file.line("_ = \(execute)")
+        case .execrows: file.line("return Int(\(execute).changes)")
+        case .execresult: file.line("return \(execute)")
+        case .lastid where self.function.columns.isEmpty:
+            let result = self.free("result")
+            file.line("let \(result) = \(execute)")
+            file.line("return \(result).changes == 0 ? 0 : Int(\(result).lastInsertRowID)")
+        case .lastid:
+            file.line("return try await self.values(\(query), as: Int.self, \(options))")
+            file.indented { $0.line(".collect().last ?? 0") }
+        case .one, .optional, .many:
+            let kind = self.function.rowType == nil ? "value" : "record"
+            let method = command == .one ? kind : command == .many ? kind + "s" : "optional" + SwiftName.type(kind)
+            let type = self.function.columns[0].type
+            guard self.function.rowType == nil, let wrapper = type.wrapper else {
+                return file.line("return try await self.\(method)(\(query), \(options))")
+            }
+            let value = self.free("stored")
+            file.line("let \(value) = try await self.\(method)(")
+            file.indented { $0.line("\(query), as: \(wrapper).self, \(options))") }
+            let convert = "\(value).\(command == .many ? "converted" : "map") { \(type.unwrapping("$0")) }"
+            file.line("return \(command == .one ? type.unwrapping(value) : convert)")
         }
     }
 
@@ -130,16 +126,20 @@ struct FunctionCode {
                 }
                 for index in parameters {
                     let parameter = self.function.parameters[index]
-                    let label = parameter.kind == .list ? "list: " : ""
-                    file.line("\(query).bindings.append(\(label)\(SwiftName.escaped(parameter.name)))")
+                    file.line("\(query).bindings.append(\(parameter.type.wrapping(SwiftName.escaped(parameter.name))))")
                 }
+            case .list(let index):
+                let parameter = self.function.parameters[index]
+                let conversion = parameter.type.form == nil ? "" : ".map { \(parameter.type.wrapping("$0")) }"
+                file.line("\(query).append(list: \(SwiftName.escaped(parameter.name))\(conversion))")
             case .rows(let group, let parameters, let ifEmpty):
                 let arguments = "\(SwiftFile.quoted(group)), ifEmpty: \(SwiftFile.quoted(ifEmpty))"
                 file.line("\(query).append(rows: \(self.free("rows")), \(arguments)) { bindings, row in")
                 file.indented { file in
                     for index in parameters {
-                        let name = SwiftName.escaped(self.function.parameters[index].name)
-                        file.line("bindings.append(row\(self.rowParameters.count == 1 ? "" : "." + name))")
+                        let parameter = self.function.parameters[index]
+                        let value = self.rowParameters.count == 1 ? "row" : "row." + SwiftName.escaped(parameter.name)
+                        file.line("bindings.append(\(parameter.type.wrapping(value)))")
                     }
                 }
                 file.line("}")

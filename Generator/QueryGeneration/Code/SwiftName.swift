@@ -14,9 +14,22 @@ enum SwiftName {
     private static let acronyms: Set<String> = ["id", "uri", "url", "uuid"]
 
     /// Returns `true` if `text` can be a Swift name without backticks.
-    static func isIdentifier(_ text: String) -> Bool {
+    static func isIdentifier(_ text: String) -> Bool { self.isName(text) && !self.keywords.contains(text) }
+
+    /// Returns `true` if `text` can be a Swift name, possibly with backticks.
+    static func isName(_ text: String) -> Bool {
         guard let first = text.unicodeScalars.first, first.properties.isXIDStart || first == "_" else { return false }
-        return text.unicodeScalars.allSatisfy(\.properties.isXIDContinue) && !self.keywords.contains(text)
+        return text != "_" && text.unicodeScalars.allSatisfy(\.properties.isXIDContinue)
+    }
+
+    /// Returns a name, with the lowest number from two on if it is taken.
+    static func unique(_ name: String, isTaken: (String) -> Bool) -> String {
+        var (result, number) = (name, 1)
+        while isTaken(result) {
+            number += 1
+            result = "\(name)\(number)"
+        }
+        return result
     }
 
     /// Returns a name in lower camel case, such as `userID` for `user_id` and `maxCreated` for `max(created)`, or `nil`

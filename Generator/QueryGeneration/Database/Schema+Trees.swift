@@ -7,18 +7,25 @@ extension Schema {
             origin: .column(column))
     }
 
-    mutating func addTrees(_ database: Database, withoutRowID: Set<String>) throws(SQLError) {
+    /// Describes the content of all tables and indexes with the current types of their columns.
+    mutating func addContents(_ database: Database) throws(SQLError) {
+        try self.addTrees(database)
+        for table in self.tables where table.isVirtual { try self.addVirtualTable(table.name, table.columns, database) }
+        for name in ["json_each", "json_tree"] { try self.addJSONTable(name, database) }
+    }
+
+    private mutating func addTrees(_ database: Database) throws(SQLError) {
         var found: [(name: String, table: String, root: Int, isIndex: Bool)] = []
         try database.rows("SELECT name, tbl_name, rootpage, type = 'index' FROM sqlite_schema WHERE rootpage > 0") {
             row in found.append((row.text(0), row.text(1), row.integer(2), row.integer(3) != 0))
         }
         found.append(("sqlite_schema", "sqlite_schema", 1, false))
         for tree in found {
+            if tree.name == "sqlite_sequence" { self.sequenceRoot = tree.root }
             guard let table = self.table(tree.table) else { continue }
-            if tree.isIndex {
+            // A WITHOUT ROWID table is an index, which SQLite describes under the name of the table.
+            if tree.isIndex || table.isWithoutRowID {
                 self.trees[tree.root] = try self.index(tree.name, table, database)
-            } else if withoutRowID.contains(tree.name) {
-                self.trees[tree.root] = try self.index("sqlite_autoindex_\(tree.name)_1", table, database)
             } else {
                 self.trees[tree.root] = Relation(
                     fields: table.columns.filter { self.columns[$0].isStored }.map(self.field),
@@ -42,13 +49,14 @@ extension Schema {
         return relation
     }
 
-    mutating func addVirtualTable(_ name: String, _ columns: Range<Int>, _ database: Database) throws(SQLError) {
+    private mutating func addVirtualTable(_ name: String, _ columns: Range<Int>, _ database: Database) throws(SQLError)
+    {
         guard let key = try Self.virtualTableKey(name, database) else { return }
         self.virtualTables[key] = Relation(fields: columns.map(self.field), isOpen: true)
     }
 
     /// Adds a table-valued function for JSON. SQLite's documentation defines which columns can be NULL.
-    mutating func addJSONTable(_ name: String, _ database: Database) throws(SQLError) {
+    private mutating func addJSONTable(_ name: String, _ database: Database) throws(SQLError) {
         guard let key = try Self.virtualTableKey(name, database) else { return }
         let classes: [StorageClasses] = [
             .integer | .text | .null, .any, .text, .any, .integer, .integer | .null, .text, .text,
@@ -58,8 +66,7 @@ extension Schema {
 
     /// Returns the name that EXPLAIN prints for a virtual table.
     private static func virtualTableKey(_ name: String, _ database: Database) throws(SQLError) -> String? {
-        let table = name.split(separator: "\"", omittingEmptySubsequences: false).joined(separator: "\"\"")
-        let program = try Instruction.program(of: "SELECT 1 FROM \"\(table)\"", in: database)
+        let program = try Instruction.program(of: "SELECT 1 FROM " + name.enclosed(in: "\""), in: database)
         return program?.first { $0.opcode == .vOpen }?.p4
     }
 }

@@ -14,6 +14,12 @@ struct Schema {
         var isGenerated: Bool
         var isHidden: Bool
         var type: SwiftType
+        /// The SQL of the default, or `nil` if there is none.
+        var defaultValue: String?
+        /// Whether a setting for this column, or for an ID that it refers to, has chosen the type.
+        var isConfigured = false
+        /// Whether the type comes from an `id:` setting.
+        var isID = false
     }
 
     struct Index {
@@ -34,6 +40,7 @@ struct Schema {
         var indexes: [Index]
         var isVirtual: Bool
         var isView: Bool
+        var isWithoutRowID: Bool
         /// Whether SQLite or a virtual table manages the table.
         var isInternal: Bool
     }
@@ -45,6 +52,8 @@ struct Schema {
     var trees: [Int: Relation] = [:]
     /// The content of each virtual table, by the name that bytecode uses.
     var virtualTables: [String: Relation] = [:]
+    /// The root page of the table with the counters of AUTOINCREMENT, or `nil` if it does not exist.
+    var sequenceRoot: Int?
     let types: TypeMap
 
     /// Reads the schema of a database.
@@ -58,9 +67,7 @@ struct Schema {
         for table in found {
             try self.addTable(table.name, kind: table.kind, isWithoutRowID: table.isWithoutRowID, database)
         }
-        try self.addTrees(database, withoutRowID: Set(found.filter(\.isWithoutRowID).map(\.name)))
-        for table in self.tables where table.isVirtual { try self.addVirtualTable(table.name, table.columns, database) }
-        for name in ["json_each", "json_tree"] { try self.addJSONTable(name, database) }
+        try self.addContents(database)
     }
 
     func table(_ name: String) -> Table? {
@@ -69,17 +76,13 @@ struct Schema {
     }
 
     func column(_ table: String, _ name: String) -> Column? {
-        let name = name.lowercased()
-        return self.table(table)?.columns.first { self.columns[$0].name.lowercased() == name }.map { self.columns[$0] }
+        self.table(table).flatMap { self.index(of: name, in: $0) }.map { self.columns[$0] }
     }
 
-    /// Changes the Swift type of a column. Returns `false` if the column does not exist.
-    mutating func setType(_ type: String, ofColumn name: String, in table: String) -> Bool {
+    /// Returns the index of a column in ``columns``.
+    func index(of name: String, in table: Table) -> Int? {
         let name = name.lowercased()
-        guard let index = self.table(table)?.columns.first(where: { self.columns[$0].name.lowercased() == name })
-        else { return false }
-        self.columns[index].type.name = type
-        return true
+        return table.columns.first { self.columns[$0].name.lowercased() == name }
     }
 
     private mutating func addTable(
@@ -88,8 +91,8 @@ struct Schema {
         let first = self.columns.count
         let isVirtual = kind == "virtual"
         var columns: [Column] = []
-        try database.rows("SELECT name, type, \"notnull\", pk, hidden FROM pragma_table_xinfo(\(Self.quoted(name)))") {
-            row in
+        let list = "pragma_table_xinfo(\(Self.quoted(name)))"
+        try database.rows("SELECT name, type, \"notnull\", pk, hidden, dflt_value FROM \(list)") { row in
             let declared = row.text(1)
             var type = self.types.type(declared: declared)
             // The columns of a full-text table have no declared types.
@@ -99,7 +102,7 @@ struct Schema {
                     table: name, name: row.text(0), declaredType: declared, isNotNull: row.integer(2) != 0,
                     isDeclaredNotNull: row.integer(2) != 0,
                     keyPosition: row.integer(3), isStored: row.integer(4) != 2, isGenerated: row.integer(4) > 1,
-                    isHidden: row.integer(4) == 1, type: type))
+                    isHidden: row.integer(4) == 1, type: type, defaultValue: row.isNull(5) ? nil : row.text(5)))
         }
         var (indexes, hasKeyIndex) = ([Index](), isWithoutRowID)
         try database.rows("SELECT name, \"unique\", origin FROM pragma_index_list(\(Self.quoted(name)))") { row in
@@ -121,11 +124,9 @@ struct Schema {
             Table(
                 name: name, columns: first..<self.columns.count, rowIDColumn: rowIDColumn.map { first + $0 },
                 indexes: indexes.sorted { $0.name < $1.name },
-                isVirtual: isVirtual, isView: kind == "view",
+                isVirtual: isVirtual, isView: kind == "view", isWithoutRowID: isWithoutRowID,
                 isInternal: kind == "shadow" || name.lowercased().hasPrefix("sqlite_")))
     }
 
-    static func quoted(_ name: String) -> String {
-        "'" + name.split(separator: "'", omittingEmptySubsequences: false).joined(separator: "''") + "'"
-    }
+    static func quoted(_ name: String) -> String { name.enclosed(in: "'") }
 }

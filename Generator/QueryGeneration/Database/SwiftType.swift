@@ -4,6 +4,8 @@ struct SwiftType: Hashable, Sendable {
     var name: String
     /// The storage classes that values of the type have in the database, without NULL.
     var classes: StorageClasses
+    /// The form that a setting or an annotation has chosen.
+    var form: StoredForm?
 
     /// A value of any storage class, including NULL.
     static let value = SwiftType(name: "DqliteValue", classes: .any.notNull)
@@ -18,10 +20,24 @@ struct SwiftType: Hashable, Sendable {
 
 /// Maps declared types and storage classes to Swift types.
 struct TypeMap {
-    /// Types from the configuration, by declared type in uppercase.
-    private let configured: [String: String]
+    /// Types from the configuration, by ``key(_:)``.
+    private let configured: [String: TypeSpelling]
 
-    init(_ configured: [String: String] = [:]) { self.configured = configured }
+    init(_ configured: [String: TypeSpelling] = [:]) { self.configured = configured }
+
+    /// Returns a declared type in uppercase, with single spaces between its words and none in its size.
+    static func key(_ declared: String) -> String {
+        let full = declared.uppercased()
+        let name = full.prefix { $0 != "(" }
+        return name.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+            + full[name.endIndex...].filter { !$0.isWhitespace }
+    }
+
+    /// Returns the keys that apply to a declared type: with its size, and without.
+    static func keys(_ declared: String) -> [String] {
+        let key = self.key(declared)
+        return [key, String(key.prefix { $0 != "(" })]
+    }
 
     private static let known: [String: SwiftType] = [
         "BOOL": .bool, "BOOLEAN": .bool,
@@ -36,11 +52,9 @@ struct TypeMap {
 
     /// Returns the Swift type for a declared type such as `VARCHAR(20)`.
     func type(declared: String) -> SwiftType {
-        let full = declared.uppercased()
-        let name = full.prefix { $0 != "(" }.split(separator: " ").joined(separator: " ")
-        let standard = Self.known[name] ?? Self.typeByAffinity(full)
-        guard let configured = self.configured[name] else { return standard }
-        return SwiftType(name: configured, classes: standard.classes)
+        let keys = Self.keys(declared)
+        let standard = Self.known[keys[1]] ?? Self.typeByAffinity(keys[0])
+        return (self.configured[keys[0]] ?? self.configured[keys[1]])?.applied(to: standard) ?? standard
     }
 
     /// Returns the Swift type for a declared type, according to SQLite's rules for column affinity.

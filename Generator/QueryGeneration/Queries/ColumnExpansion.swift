@@ -8,6 +8,8 @@ struct ColumnExpansion {
     struct Edit {
         var range: Range<Int>
         var text: String
+        /// The number of columns that replace a `*` in the result of the statement, or `nil` for other changes.
+        var resultColumns: Int?
     }
 
     let sql: SQLText
@@ -38,9 +40,33 @@ struct ColumnExpansion {
             edits.append(
                 Edit(
                     range: self.sql.offset(first)..<self.sql.tokens[star].range.upperBound,
-                    text: columns.joined(separator: ", ")))
+                    text: columns.joined(separator: ", "), resultColumns: select == self.result ? columns.count : nil))
         }
         return edits.sorted { $0.range.lowerBound < $1.range.lowerBound }
+    }
+
+    /// The index of the SELECT or RETURNING that names the columns of the result.
+    private var result: Int? {
+        self.sql.first(from: 0, depth: 0) { self.sql.isWord($0, "RETURNING") }
+            ?? self.sql.first(from: 0, depth: 0) { self.sql.isWord($0, "SELECT") }
+    }
+
+    /// Returns the name of the property for each column of the result that comes from `sqlc.embed`, by index.
+    func groups(_ edits: [Edit], _ macros: [Int: SQLCMacros.Kind]) -> [Int: String] {
+        var groups: [Int: String] = [:]
+        var added = 0
+        for edit in edits {
+            guard let count = edit.resultColumns, let result = self.result,
+                let token = self.sql.tokens.firstIndex(where: { $0.range.lowerBound == edit.range.lowerBound })
+            else { continue }
+            let first = added + (result..<token).count { self.sql.depths[$0] == 0 && self.sql.isSymbol($0, ",") }
+            added += count - 1
+            guard macros[edit.range.lowerBound] == .embed else { continue }
+            let table = self.sql.name(token).flatMap(SwiftName.variable) ?? "table"
+            let name = SwiftName.unique(table, isTaken: groups.values.contains)
+            for index in first..<first + count { groups[index] = name }
+        }
+        return groups
     }
 
     private func isStar(_ index: Int) -> Bool {
@@ -113,16 +139,25 @@ struct ColumnExpansion {
         let isJoin = (from..<end).contains {
             self.sql.depths[$0] == depth && (self.sql.isSymbol($0, ",") || self.sql.isWord($0, "JOIN"))
         }
-        guard isJoin else { return names.map(Self.quoted) }
+        // ORDER BY prefers the columns of `*` to other columns with the same name, as it does for names after AS.
+        let order = self.sql.first(from: end, depth: depth) { self.sql.isWord($0, "ORDER") }
+        let terms = order.map { $0..<self.sql.end(from: $0, depth: depth) } ?? 0..<0
+        let sorted = Set(
+            terms.filter { !self.sql.isSymbol($0 - 1, ".") }.compactMap { self.sql.name($0)?.lowercased() })
+        func alias(_ name: String) -> String {
+            let isShared = isJoin || (select..<from).contains { self.sql.name($0)?.lowercased() == name.lowercased() }
+            return isShared && sorted.contains(name.lowercased()) ? " AS " + Self.quoted(name) : ""
+        }
+        guard isJoin else { return names.map { Self.quoted($0) + alias($0) } }
         let mergesColumns = (from..<end).contains { self.sql.isWord($0, in: ["USING", "NATURAL"]) }
         let fullNames = try self.fullNames(probe)
         return names.indices.map { index in
-            let qualifier = fullNames[index].dropLast(names[index].utf8.count + 1)
+            let qualifier = String(decoding: fullNames[index].utf8.dropLast(names[index].utf8.count + 1), as: UTF8.self)
             // Omit the table if USING or NATURAL merges the column, because the column then belongs to neither table.
             // Also omit it if the column comes from a subquery without a name.
             let isMerged = mergesColumns && statement.declaredType(index) == nil
             if qualifier.isEmpty || qualifier.hasPrefix("(") || isMerged { return Self.quoted(names[index]) }
-            return Self.quoted(String(qualifier)) + "." + Self.quoted(names[index])
+            return Self.quoted(qualifier) + "." + Self.quoted(names[index]) + alias(names[index])
         }
     }
 
@@ -162,6 +197,6 @@ struct ColumnExpansion {
         {
             return name
         }
-        return "\"" + name.split(separator: "\"", omittingEmptySubsequences: false).joined(separator: "\"\"") + "\""
+        return name.enclosed(in: "\"")
     }
 }

@@ -1,39 +1,50 @@
 /// The columns of a result, with the names and types of their Swift properties.
 struct ColumnTypes {
     private(set) var list: [QueryFunction.Column] = []
+    /// The columns of tables that the results come from.
+    private(set) var uses: [ColumnWarnings.Use] = []
+    /// Whether some columns have the same name, so that the later ones have a number.
+    private(set) var hasDuplicates = false
 
-    init(_ query: Query, _ statement: Statement, _ types: [StatementAnalysis.Column]) throws(Mistake) {
+    /// - Parameter groups: The name of the property that contains a column, by index, for the columns of `sqlc.embed`.
+    init(
+        _ query: Query, _ statement: Statement, _ types: [StatementAnalysis.Column], groups: [Int: String],
+        _ diagnostics: inout Diagnostics
+    ) throws(Mistake) {
         var unused = query.columnTypes
+        let sqlNames = types.indices.map(statement.columnName)
+        let names = sqlNames.enumerated().map { SwiftName.variable($1) ?? "column\($0 + 1)" }
         for (index, column) in types.enumerated() {
-            var sqlName = statement.columnName(index)
-            var canBeNull = column.canBeNull
+            var (sqlName, name, canBeNull) = (sqlNames[index], names[index], column.canBeNull)
             if sqlName.hasSuffix("!") || sqlName.hasSuffix("?") { canBeNull = sqlName.removeLast() == "?" }
-            let name = SwiftName.variable(sqlName) ?? "column\(index + 1)"
+            let group = groups[index]
+            let taken = self.list.filter { $0.group == group }.map(\.name) + (group == nil ? Array(groups.values) : [])
+            if taken.contains(name) {
+                name = SwiftName.unique(name) { taken.contains($0) || names.contains($0) }
+                sqlName = name
+                self.hasDuplicates = true
+            }
             var type = column.type
-            if let annotation = query.columnTypes.first(where: { $0.name == sqlName || $0.name == name }) {
-                let spelling = AnnotatedType(annotation.type)
-                type = SwiftType(name: spelling.name, classes: type.classes)
-                canBeNull = spelling.isOptional ?? canBeNull
+            let offset = query.sql.offset(query.sql.firstName(sqlName) ?? 0)
+            let annotation = query.columnTypes.first { $0.name == sqlName || $0.name == name }
+            if let annotation {
+                type = annotation.type.applied(to: type)
+                canBeNull = annotation.type.isOptional ?? canBeNull
                 unused.removeAll { $0.name == annotation.name }
             }
-            if self.list.contains(where: { $0.name == name }) {
-                throw Mistake(
-                    Self.offset(of: sqlName, in: query.sql),
-                    "two columns are named \(name); rename one of them with AS")
+            if let source = column.source {
+                self.uses.append(.init(column: source, type: type, isAnnotated: annotation != nil, offset: offset))
+            } else if type.name == "Decimal", column.type.name == "Double" {
+                diagnostics.warning(
+                    query.sql.file, offset,
+                    "SQLite computes \(name) with about 15 digits, so the Decimal is not exact; compute it in Swift")
             }
-            self.list.append(QueryFunction.Column(name: name, type: type.spelled(isOptional: canBeNull)))
+            self.list.append(
+                QueryFunction.Column(name: name, type: ValueType(type, isOptional: canBeNull), group: group))
         }
         if let annotation = unused.first {
             let hint = Suggestion.hint(for: annotation.name, in: self.list.map(\.name))
             throw Mistake(annotation.offset, "the result has no column \(annotation.name)\(hint)")
         }
-    }
-
-    /// Returns the offset at which to report a duplicate column: the second occurrence of its name, a `*`, or the only
-    /// occurrence.
-    private static func offset(of name: String, in sql: SQLText) -> Int {
-        let places = sql.tokens.indices.filter { sql.name($0) == name }
-        let star = sql.tokens.indices.first { sql.isSymbol($0, "*") }
-        return sql.offset(places.dropFirst().first ?? star ?? places.first ?? 0)
     }
 }

@@ -1,96 +1,94 @@
 /// The parameters of a statement, in the order in which SQLite numbers them.
 struct ParameterTypes {
     private(set) var list: [QueryFunction.Parameter] = []
+    /// The parameters that the first release generated, or `nil` if it rejected them.
+    private(set) var released: [QueryFunction.Parameter]?
     /// The possible values of the parameters, for the analysis of the result.
     private(set) var fields: [Relation.Field] = []
-    /// The indexes of the parameters in ``list``, by token.
-    private(set) var indexes: [Int: Int] = [:]
+    /// The columns that the parameters are compared with or stored in.
+    private(set) var uses: [ColumnWarnings.Use] = []
+    let numbers: ParameterNumbers
     /// The tokens of the group of values that is repeated for each row, including the parentheses.
     private(set) var valuesGroup: Range<Int>?
     /// The number of values in ``valuesGroup``.
     private(set) var valuesCount = 0
 
+    /// Whether a parameter is optional that the first release required.
+    private(set) var hasNewOptionals = false
+
     private let query: Query
     private var sql: SQLText { self.query.sql }
 
-    init(_ query: Query, _ statement: Statement, _ analysis: StatementAnalysis, _ schema: Schema) throws(Mistake) {
+    init(
+        _ query: Query, _ numbers: ParameterNumbers, _ analysis: StatementAnalysis, _ schema: Schema,
+        allowsNewOptionals: Bool = true
+    ) throws(Mistake) {
         self.query = query
+        self.numbers = numbers
         try self.findValuesGroup()
-        let count = statement.parameterCount
-        let names = (0..<count).map { statement.parameterName($0 + 1) }
-        try self.findTokens(names)
-        let inferred = analysis.parameters(count: count)
-        for index in 0..<count {
-            let tokens = self.sql.tokens.indices.filter { self.indexes[$0] == index }
-            guard let first = tokens.first else {
-                throw Mistake(self.sql.offset(0), "the parameter ?\(index + 1) is missing; number parameters from 1")
+        let inferred = analysis.parameters(count: numbers.tokens.count)
+        let before = analysis.released?.parameters(count: inferred.count) ?? inferred
+        let names = try ParameterNames(
+            query.sql, numbers, columns: inferred.map(\.column), releasedColumns: before.map(\.column), schema)
+        let positions = numbers.positions
+        var unused = query.parameterTypes
+        self.released = numbers.isRenumbered ? nil : []
+        for (index, tokens) in numbers.tokens.enumerated() {
+            let (name, oldName) = (names.current[index], names.released[index])
+            let labels = [numbers.names[index], name, oldName]
+            let annotation = query.parameterTypes.first { labels.contains($0.name) }
+            unused.removeAll { $0.offset == annotation?.offset }
+            let kind = try self.kind(tokens, name)
+            // A statement that the first release accepted must not become ambiguous.
+            let use =
+                inferred[index].conflict.isEmpty || !before[index].conflict.isEmpty ? inferred[index] : before[index]
+            if annotation == nil, !use.conflict.isEmpty {
+                let uses = use.conflict.joined(separator: " and as ")
+                throw Mistake(
+                    self.sql.offset(tokens[0]),
+                    "the parameter \(name) is used as \(uses); choose one with \"-- param: \(name) TYPE\"")
             }
-            try self.add(inferred[index], names[index], first, tokens, schema)
+            let (type, isOptional) = self.type(use, annotation, kind, tokens, isReleased: !allowsNewOptionals)
+            // A tuple converts to one with other labels, so the values of a row must keep their released order.
+            let position = kind == .row ? index : positions[index]
+            self.list.append(.init(name: name, type, isOptional: isOptional, kind: kind, position: position))
+            self.fields.append(
+                Relation.Field(
+                    classes: isOptional || type.includesNull ? type.classes | .null : type.classes,
+                    origin: use.column.map(Origin.column) ?? .unknown))
+            if let column = use.column {
+                self.uses.append(
+                    .init(
+                        column: column, type: type, isAnnotated: annotation != nil, offset: self.sql.offset(tokens[0])))
+            }
+            if annotation == nil ? !before[index].conflict.isEmpty : annotation?.name == name && name != oldName {
+                self.released = nil
+            }
+            let old = self.type(before[index], annotation, kind, tokens, isReleased: true)
+            if isOptional, !old.isOptional { self.hasNewOptionals = true }
+            self.released?.append(
+                .init(name: oldName, old.type, isOptional: old.isOptional, kind: kind, position: index))
         }
-        for annotation in query.parameterTypes {
-            guard !names.contains(where: { $0?.dropFirst() == annotation.name[...] }),
-                !self.list.contains(where: { $0.name == annotation.name })
-            else { continue }
-            let hint = Suggestion.hint(for: annotation.name, in: self.list.map(\.name))
+        for annotation in unused where !(names.current + names.released + numbers.names).contains(annotation.name) {
+            let hint = Suggestion.hint(for: annotation.name, in: names.current)
             throw Mistake(annotation.offset, "the statement has no parameter \(annotation.name)\(hint)")
         }
     }
 
-    /// Assigns the parameters to tokens, with the same numbers as SQLite.
-    private mutating func findTokens(_ names: [String?]) throws(Mistake) {
-        var highest = 0
-        for token in self.sql.tokens.indices where self.sql.isParameter(token) {
-            let text = self.sql.text(token)
-            if text == "?" {
-                highest += 1
-                self.indexes[token] = highest - 1
-            } else if let index = names.firstIndex(of: text) {
-                highest = max(highest, index + 1)
-                self.indexes[token] = index
-            }
-        }
+    private func type(
+        _ use: StatementAnalysis.Parameter, _ annotation: Query.TypeAnnotation?, _ kind: QueryFunction.Parameter.Kind,
+        _ tokens: [Int], isReleased: Bool
+    ) -> (type: SwiftType, isOptional: Bool) {
+        let type = use.type ?? .value
+        let acceptsNull =
+            (isReleased ? use.wasNullable : use.isNullable)
+            || tokens.contains { self.macro($0) == .narg || self.isTestedForNull($0, isReleased: isReleased) }
+        let isOptional = kind != .list && acceptsNull
+        guard let spelling = annotation?.type else { return (type, isOptional) }
+        return (spelling.applied(to: type), spelling.isOptional ?? isOptional)
     }
 
-    private mutating func add(
-        _ inferred: StatementAnalysis.Parameter, _ sqlName: String?, _ first: Int, _ tokens: [Int], _ schema: Schema
-    ) throws(Mistake) {
-        let column = inferred.column.map { schema.columns[$0].name }
-        let isNumbered = sqlName?.hasPrefix("?") ?? true
-        let written = isNumbered ? nil : sqlName.map { String($0.dropFirst()) }
-        var name = (written ?? column).flatMap(SwiftName.variable) ?? "parameter\(self.list.count + 1)"
-        if self.list.contains(where: { $0.name == name }) {
-            guard written == nil else {
-                throw Mistake(self.sql.offset(first), "two parameters are named \(name) in Swift; rename one of them")
-            }
-            let base = name
-            name = (2...).lazy.map { "\(base)\($0)" }.first { name in !self.list.contains { $0.name == name } }!
-        }
-        let kind = try self.kind(tokens, name)
-        let annotation = self.query.parameterTypes.first { $0.name == written ?? name || $0.name == name }
-        if annotation == nil, !inferred.conflict.isEmpty {
-            let uses = inferred.conflict.joined(separator: " and as ")
-            throw Mistake(
-                self.sql.offset(first),
-                "the parameter \(name) is used as \(uses); choose one with \"-- param: \(name) TYPE\"")
-        }
-        var type = inferred.type ?? .value
-        var isOptional = kind != .list && (inferred.isNullable || tokens.contains(where: self.isTestedForNull))
-        if let annotation {
-            let spelling = AnnotatedType(annotation.type)
-            if inferred.type == nil { type.classes = StorageClasses.any.notNull }
-            type.name = spelling.name
-            isOptional = spelling.isOptional ?? isOptional
-        }
-        if kind == .list, type.classes == .blob || ["Data", "[UInt8]"].contains(type.name) {
-            throw Mistake(self.sql.offset(first), "a list cannot contain BLOBs; compare hex(…) with a list of text")
-        }
-        self.list.append(
-            QueryFunction.Parameter(name: name, type: type.spelled(isOptional: isOptional), kind: kind))
-        self.fields.append(
-            Relation.Field(
-                classes: isOptional || type.includesNull ? type.classes | .null : type.classes,
-                origin: inferred.column.map(Origin.column) ?? .unknown))
-    }
+    private func macro(_ token: Int) -> SQLCMacros.Kind? { self.query.macros[self.sql.offset(token)] }
 
     // MARK: Lists and rows
 
@@ -115,11 +113,16 @@ struct ParameterTypes {
     /// Returns `true` if a parameter is a list, as in `IN (:ids)`.
     private func isList(_ token: Int) -> Bool {
         self.sql.isWord(token - 2, "IN") && self.sql.isSymbol(token - 1, "(") && self.sql.isSymbol(token + 1, ")")
-            && self.sql.tokens[token].range.count > 1 && !self.sql.text(token).hasPrefix("?")
+            && !self.sql.text(token).hasPrefix("?") && self.macro(token) ?? .slice == .slice
     }
 
     private func kind(_ tokens: [Int], _ name: String) throws(Mistake) -> QueryFunction.Parameter.Kind {
-        if let group = self.valuesGroup, tokens.contains(where: group.contains) {
+        let group = self.valuesGroup ?? 0..<0
+        if let slice = tokens.first(where: { self.macro($0) == .slice && (!self.isList($0) || group.contains($0)) }) {
+            throw Mistake(
+                self.sql.offset(slice), "the list \(name) must stand alone in IN (…), outside of repeated values")
+        }
+        if tokens.contains(where: group.contains) {
             guard let other = tokens.first(where: { !group.contains($0) }) else { return .row }
             throw Mistake(
                 self.sql.offset(other), "the parameter \(name) differs for each row; use another parameter here")
@@ -131,25 +134,30 @@ struct ParameterTypes {
         return .list
     }
 
-    /// Returns `true` if the statement handles a NULL parameter, as in `:id IS NULL` or `coalesce(:id, 0)`.
-    private func isTestedForNull(_ token: Int) -> Bool {
-        if self.sql.isWord(token + 1, in: ["IS", "ISNULL", "NOTNULL"]) { return true }
-        if self.sql.isWord(token + 1, "NOT"), self.sql.isWord(token + 2, "NULL") { return true }
-        if self.sql.isWord(token - 1, "IS") { return true }
-        if self.sql.isWord(token - 1, "NOT"), self.sql.isWord(token - 2, "IS") { return true }
-        return self.sql.isSymbol(token - 1, "(") && self.sql.isWord(token - 2, in: ["COALESCE", "IFNULL"])
-    }
-}
+    // MARK: NULL
 
-/// A type in an annotation. `?` and `!` at its end say whether it is optional.
-struct AnnotatedType {
-    var name: String
-    var isOptional: Bool?
-
-    init(_ text: String) {
-        self.name = text
-        guard text.hasSuffix("?") || text.hasSuffix("!") else { return }
-        self.isOptional = text.hasSuffix("?")
-        self.name = String(text.dropLast())
+    /// Returns `true` if the statement handles a NULL parameter, as in `:id IS NULL` or `coalesce(:id, 0)`. The
+    /// parameter can be inside parentheses, a CAST, or a function that passes NULL on. The first release recognized
+    /// only the simplest forms.
+    private func isTestedForNull(_ token: Int, isReleased: Bool) -> Bool {
+        let sql = self.sql
+        var (before, after) = (token - 1, token + 1)
+        while true {
+            if sql.isWord(after, in: ["IS", "ISNULL", "NOTNULL"]) { return true }
+            if sql.isWord(after, "NOT"), sql.isWord(after + 1, "NULL") { return true }
+            if sql.isWord(before, "IS") { return true }
+            if sql.isWord(before, "NOT"), sql.isWord(before - 1, "IS") { return true }
+            if sql.isSymbol(before, "("), sql.isWord(before - 1, in: ["COALESCE", "IFNULL"]) { return true }
+            if isReleased { return false }
+            if sql.isWord(before, "FROM"), sql.isWord(before - 1, "DISTINCT") { return true }
+            let depth = sql.depths[before + 1]
+            guard let open = (0..<before + 1).last(where: { sql.depths[$0] < depth }) else { return false }
+            if sql.isWord(open - 1, "COALESCE"), sql.isSymbol(before, ","), sql.isSymbol(after, ",") { return true }
+            let function = sql.name(open - 1)?.lowercased() ?? ""
+            let isCall =
+                function == "cast" || function == "nullif" || FunctionCall.rules[function]?.null ?? .never != .never
+            guard before == open, isCall || sql.isSymbol(after, ")") else { return false }
+            (before, after) = (open - (isCall ? 2 : 1), sql.end(from: after, depth: depth) + 1)
+        }
     }
 }

@@ -14,6 +14,8 @@ struct Query {
         case execrows
         /// The ID of the inserted row.
         case lastid
+        /// The number of changed rows, and the last inserted rowid.
+        case execresult
 
         var returnsRows: Bool { self == .one || self == .optional || self == .many }
     }
@@ -21,13 +23,15 @@ struct Query {
     /// A type that an annotation gives to a parameter or a column.
     struct TypeAnnotation {
         var name: String
-        var type: String
+        var type: TypeSpelling
         var offset: Int
     }
 
     var name: String
     var nameOffset: Int
     var command: Command
+    /// The command as it is written, such as `:execlastid`.
+    var commandName: String
     var commandOffset: Int
     var documentation: [String] = []
     var parameterTypes: [TypeAnnotation] = []
@@ -39,4 +43,8 @@ struct Query {
     /// The offset of `-- values: many`, with which an INSERT accepts many rows, or `nil` if it is missing.
     var manyValuesOffset: Int?
     var sql: SQLText
+    /// The macros of sqlc that the statement contained, by offset.
+    var macros: [Int: SQLCMacros.Kind] = [:]
+    /// Whether the first release accepted the header.
+    var hasReleasedHeader = true
 }

@@ -2,17 +2,27 @@
 struct QueryAnalyzer {
     let database: Database
     let schema: Schema
+    private let warnings: ColumnWarnings
+
+    init(database: Database, schema: Schema) {
+        self.database = database
+        self.schema = schema
+        self.warnings = ColumnWarnings(schema, database)
+    }
 
     /// Analyzes a statement.
     ///
     /// - Throws: The first mistake.
     func function(for query: Query, _ diagnostics: inout Diagnostics) throws(Mistake) -> QueryFunction {
         try self.checkKind(query)
+        try SQLCMacros.check(query.sql)
         let original = try self.prepare(query)
-        try self.checkCommand(query, original)
+        try QuotedNames(sql: query.sql, schema: self.schema, database: self.database).check(&diagnostics)
+        try self.checkCommand(query, original, &diagnostics)
+        let numbers = try ParameterNumbers(query)
         let expansion = ColumnExpansion(sql: query.sql, schema: self.schema, database: self.database)
         let edits = try self.located(query) { () throws(SQLError) in try expansion.edits() }
-        let expanded = SQLRewriter(sql: query.sql, edits: edits)
+        let expanded = SQLRewriter(query, numbers, edits: edits)
         let text = expanded.plainText
         guard let statement = try? self.database.prepare(text), statement.columnCount == original.columnCount else {
             throw Mistake(query.sql.offset(0), "the columns of * cannot be determined here; list them by name")
@@ -20,20 +30,43 @@ struct QueryAnalyzer {
         let analysis = try self.located(query) { () throws(SQLError) in
             try StatementAnalysis(text, in: self.database, self.schema)
         }
-        let parameters = try ParameterTypes(query, statement, analysis, self.schema)
+        var parameters = try ParameterTypes(query, numbers, analysis, self.schema)
         var types = analysis.columns(parameters: parameters.fields, of: statement)
-        let source = SourceFile(path: "", text: text)
-        let items = ResultItems(SQLText(source, Token.all(in: source.bytes, 0..<source.bytes.count)))
+        let hasReleasedSyntax = query.hasReleasedHeader && query.macros.isEmpty
+        // A parameter that accepts NULL can make a result optional. No overload could keep the released type of the
+        // row, so the parameter stays as it was.
+        if parameters.hasNewOptionals, hasReleasedSyntax, analysis.released == nil, query.command.returnsRows {
+            let required = try ParameterTypes(query, numbers, analysis, self.schema, allowsNewOptionals: false)
+            let before = analysis.columns(parameters: required.fields, of: statement)
+            if before != types { (parameters, types) = (required, before) }
+        }
+        let items = ResultItems(SQLText(text))
         for (index, isCondition) in items.areConditions.enumerated() where isCondition && index < types.count {
             if types[index].type.classes == .integer { types[index].type = .bool }
         }
-        let columns = try ColumnTypes(query, statement, types)
+        let groups = expansion.groups(edits, query.macros)
+        let columns = try ColumnTypes(
+            query, statement, query.command.returnsRows ? types : [], groups: groups, &diagnostics)
+        for use in parameters.uses + columns.uses { self.warnings.check(use, in: query.sql.file, &diagnostics) }
+        var id: InsertedID?
+        if query.command == .lastid, let table = expansion.target()?.table {
+            id = try InsertedID(query, table, self.schema, self.database, &diagnostics)
+        }
         if !query.allowsScan { try self.checkPlan(query, text, &diagnostics) }
-        let rowType = query.rowType?.text ?? (columns.list.count > 1 ? SwiftName.type(query.name) + "Row" : nil)
-        return QueryFunction(
-            name: query.name, command: query.command, documentation: query.documentation,
-            parameters: parameters.list, columns: columns.list, rowType: rowType,
-            pieces: expanded.pieces(parameters), isReadOnly: statement.isReadOnly)
+        let isStruct = columns.list.count > 1 || columns.list.first?.group != nil
+        let isReleased =
+            hasReleasedSyntax && !columns.hasDuplicates && columns.list.count == types.count
+        var function = QueryFunction(
+            name: query.name, command: query.command, documentation: query.documentation, parameters: parameters.list,
+            releasedParameters: isReleased ? parameters.released : nil, columns: columns.list,
+            rowType: query.rowType?.text ?? (isStruct ? SwiftName.type(query.name) + "Row" : nil),
+            pieces: expanded.pieces(parameters, suffix: id?.returning ?? ""), isReadOnly: statement.isReadOnly)
+        if let id, id.returning != nil {
+            let type = id.type ?? SwiftType(name: "Int", classes: .integer)
+            function.columns = [QueryFunction.Column(name: "id", type: ValueType(type, isOptional: false))]
+            if id.type != nil { function.command = .one }
+        }
+        return function
     }
 
     // MARK: Mistakes
@@ -72,9 +105,10 @@ struct QueryAnalyzer {
         }
     }
 
-    private func checkCommand(_ query: Query, _ statement: Statement) throws(Mistake) {
+    private func checkCommand(_ query: Query, _ statement: Statement, _ diagnostics: inout Diagnostics) throws(Mistake)
+    {
         let hasColumns = statement.columnCount > 0
-        let command = ":" + query.command.rawValue
+        let command = query.commandName
         if query.command.returnsRows, !hasColumns {
             throw Mistake(
                 query.commandOffset,
@@ -84,12 +118,15 @@ struct QueryAnalyzer {
             throw Mistake(rowType.offset, "\(command) returns no rows")
         }
         if !query.command.returnsRows, hasColumns {
-            throw Mistake(
-                query.commandOffset,
-                "\(command) ignores the columns that this statement returns; use :one, :optional, or :many")
+            let message = "\(command) ignores the columns that this statement returns; use :one, :optional, or :many"
+            // A statement that only reads has no number of changed rows.
+            guard query.command == .exec || (query.command != .lastid && !statement.isReadOnly) else {
+                throw Mistake(query.commandOffset, message)
+            }
+            diagnostics.warning(query.sql.file, query.commandOffset, message)
         }
         if query.command == .lastid, self.statementWord(query.sql) != "INSERT" {
-            throw Mistake(query.commandOffset, ":lastid needs an INSERT; use :exec or :execrows")
+            throw Mistake(query.commandOffset, "\(command) needs an INSERT; use :exec or :execrows")
         }
     }
 

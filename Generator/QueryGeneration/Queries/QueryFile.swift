@@ -12,11 +12,15 @@
 struct QueryFileParser {
     private let file: SourceFile
     private let tokens: [Token]
+    private let macros: [Int: SQLCMacros.Kind]
     private var position = 0
 
     init(_ file: SourceFile) {
-        self.file = file
-        self.tokens = Self.tokens(in: file)
+        let tokens = Self.tokens(in: file)
+        let macros = SQLCMacros(file, tokens)
+        self.file = macros.file
+        self.macros = macros.kinds
+        self.tokens = macros.kinds.isEmpty ? tokens : Self.tokens(in: macros.file)
     }
 
     /// Splits a file into tokens. If a quoted token or a comment contains the line that names the next statement, its
@@ -50,6 +54,8 @@ struct QueryFileParser {
     }
 
     static let annotations = ["name", "param", "column", "row", "scan", "values"]
+    /// Commands of sqlc that have another name here.
+    private static let aliases: [String: Query.Command] = [":execlastid": .lastid, ":copyfrom": .execrows]
 
     /// Returns the statements, and reports mistakes. The result does not contain statements with mistakes.
     mutating func parse(_ diagnostics: inout Diagnostics) -> [Query] {
@@ -62,7 +68,22 @@ struct QueryFileParser {
                 self.skipToNextName()
             }
         }
+        self.reportMisplacedAnnotations(&diagnostics)
         return queries
+    }
+
+    /// Warns about annotations that have no effect, because they are not between a name and its statement.
+    private func reportMisplacedAnnotations(_ diagnostics: inout Diagnostics) {
+        var followsName = false
+        for token in self.tokens {
+            if token.kind != .comment { followsName = false }
+            guard let annotation = self.annotation(token), Self.annotations.contains(annotation.key) else { continue }
+            if annotation.key == "name" { followsName = true }
+            guard !followsName else { continue }
+            diagnostics.warning(
+                self.file, annotation.offset,
+                "this annotation has no effect; move it between the line with the name and the statement")
+        }
     }
 
     private mutating func skipToNextName() {
@@ -75,6 +96,8 @@ struct QueryFileParser {
         /// The words after the colon, with their offsets.
         var words: [SourceFile.Word]
         var offset: Int
+        /// Whether the first release recognized this spelling.
+        var isReleased = true
     }
 
     /// Returns the annotation in a comment, or `nil` if the token is not an annotation.
@@ -82,11 +105,19 @@ struct QueryFileParser {
 
     private func annotation(_ token: Token) -> Annotation? {
         guard token.kind == .comment else { return nil }
-        let range = token.range
-        guard range.count > 2, self.file.bytes[range.lowerBound] == UInt8(ascii: "-") else { return nil }
-        let words = self.file.words(in: range.lowerBound + 2..<range.upperBound)
-        guard let first = words.first, first.text.hasSuffix(":"), first.text.utf8.count > 1 else { return nil }
-        return Annotation(key: String(first.text.dropLast()), words: Array(words.dropFirst()), offset: first.offset)
+        let isBlock = self.file.bytes[token.range.lowerBound] == UInt8(ascii: "/")
+        guard token.range.count > (isBlock ? 4 : 2), token.isClosed else { return nil }
+        var words = self.file.words(in: token.range.lowerBound + 2..<token.range.upperBound - (isBlock ? 2 : 0))
+        guard let first = words.first else { return nil }
+        if !isBlock, first.text.hasSuffix(":"), first.text.utf8.count > 1 {
+            return Annotation(key: String(first.text.dropLast()), words: Array(words.dropFirst()), offset: first.offset)
+        }
+        // `/* name: allBooks :many */` and `-- name:allBooks :many` are headers only if they have a command.
+        guard first.text.hasPrefix("name:") else { return nil }
+        words[0] = SourceFile.Word(text: String(first.text.dropFirst(5)), offset: first.offset + 5)
+        words.removeAll(where: \.text.isEmpty)
+        guard words.count == 2, words[1].text.hasPrefix(":") else { return nil }
+        return Annotation(key: "name", words: words, offset: first.offset, isReleased: false)
     }
 
     private mutating func nextQuery() throws(Mistake) -> Query? {
@@ -119,17 +150,23 @@ struct QueryFileParser {
             throw Mistake(name.offset + name.text.utf8.count, "the command is missing; expected one of \(list)")
         }
         let word = header.words[1]
-        guard let command = Query.Command(rawValue: String(word.text.dropFirst())), word.text.hasPrefix(":") else {
+        guard let command = Self.aliases[word.text] ?? Query.Command(rawValue: String(word.text.dropFirst())),
+            word.text.hasPrefix(":")
+        else {
             throw Mistake(word.offset, "\(word.text) is not a command; expected one of \(list)")
         }
         if header.words.count > 2 {
             throw Mistake(header.words[2].offset, "unexpected text after the command; write it on a line of its own")
         }
         var query = Query(
-            name: name.text, nameOffset: name.offset, command: command, commandOffset: word.offset,
+            name: name.text, nameOffset: name.offset, command: command, commandName: word.text,
+            commandOffset: word.offset,
             sql: SQLText(self.file, []))
+        query.hasReleasedHeader = header.isReleased && Self.aliases[word.text] == nil && command != .execresult
+        if word.text == ":copyfrom" { query.manyValuesOffset = word.offset }
         try self.parseComments(&query)
         query.sql = try self.statement(header)
+        for token in query.sql.tokens { query.macros[token.range.lowerBound] = self.macros[token.range.lowerBound] }
         return query
     }
 
@@ -154,13 +191,11 @@ struct QueryFileParser {
     }
 
     private func addDocumentation(_ range: Range<Int>, to query: inout Query) {
-        var text = Substring(self.file.text(range))
-        let isBlock = text.hasPrefix("/*")
-        text = text.dropFirst(2)
-        if isBlock, text.hasSuffix("*/") { text = text.dropLast(2) }
-        for line in text.split(separator: "\n", omittingEmptySubsequences: false) {
+        let isBlock = self.file.bytes[range.lowerBound] == UInt8(ascii: "/")
+        let text = self.file.text(range.dropFirst(2).dropLast(isBlock ? 2 : 0))
+        for line in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
             let start = line.drop { $0 == " " }
-            let length = start.reversed().drop { $0 == " " || $0 == "\r" }.count
+            let length = start.reversed().drop { $0 == " " }.count
             query.documentation.append(String(start.prefix(length)))
         }
     }
@@ -171,7 +206,7 @@ struct QueryFileParser {
             guard annotation.words.count >= 2 else {
                 throw Mistake(annotation.offset, "expected a name and a Swift type, as in \"-- param: id BookmarkID\"")
             }
-            let type = annotation.words.dropFirst().map(\.text).joined(separator: " ")
+            let type = try TypeSpelling(annotation.words.dropFirst())
             let name = annotation.words[0]
             let result = Query.TypeAnnotation(name: name.text, type: type, offset: name.offset)
             if annotation.key == "param" {
@@ -209,6 +244,10 @@ struct QueryFileParser {
         let end = tokens.firstIndex(where: isSemicolon) ?? tokens.endIndex
         let sql = SQLText(self.file, tokens[start..<end])
         guard sql.count > 0 else { throw Mistake(header.offset, "the statement after this name is missing") }
+        // SQLite would ignore the rest of the statement.
+        if let offset = bytes[sql.range].firstIndex(of: 0) {
+            throw Mistake(offset, "SQL cannot contain a NUL character; write char(0)")
+        }
         if let next = tokens[end...].first(where: { $0.kind != .comment && !isSemicolon($0) }) {
             throw Mistake(
                 next.range.lowerBound, "this is a second statement; give it a name of its own with \"-- name: …\"")

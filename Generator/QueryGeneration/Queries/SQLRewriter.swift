@@ -11,7 +11,8 @@ struct SQLRewriter {
     private let sql: SQLText
     private let parts: [Part]
 
-    init(sql: SQLText, edits: [ColumnExpansion.Edit]) {
+    init(_ query: Query, _ numbers: ParameterNumbers, edits: [ColumnExpansion.Edit]) {
+        let sql = query.sql
         self.sql = sql
         let file = sql.file
         let indentation = Self.indentation(file, sql.offset(0))
@@ -31,8 +32,13 @@ struct SQLRewriter {
                 }
                 if token.range.upperBound >= edit.range.upperBound { edits.removeFirst() }
             } else {
-                let space = Self.space(file, end..<token.range.lowerBound, indentation)
-                parts.append(Part(space: space, text: file.text(token.range), token: index))
+                var space = Self.space(file, end..<token.range.lowerBound, indentation)
+                // Remove the spaces that fill the place of a macro.
+                if !query.macros.isEmpty, space == " ", sql.isSymbol(index, ",") || sql.isSymbol(index, ")") {
+                    space = ""
+                }
+                let number = numbers.isRenumbered ? numbers.indexes[index].map { "?\($0 + 1)" } : nil
+                parts.append(Part(space: space, text: number ?? file.text(token.range), token: index))
             }
             end = token.range.upperBound
         }
@@ -58,11 +64,15 @@ struct SQLRewriter {
 
     // MARK: Parameters
 
-    /// Returns the text, split where it depends on the number of rows to insert.
-    func pieces(_ parameters: ParameterTypes) -> [QueryFunction.Piece] {
+    /// Returns the text, split where it depends on the values of a list or on the number of rows to insert.
+    ///
+    /// - Parameter suffix: SQL to append to the statement.
+    func pieces(_ parameters: ParameterTypes, suffix: String) -> [QueryFunction.Piece] {
         var pieces: [QueryFunction.Piece] = []
-        var (text, bound) = ("", [Int]())
-        var seen: Set<Int> = []
+        // SQLite takes the values in the order of their numbers. Lists and rows shift these numbers, so a statement
+        // with them gets no `?1`, and takes each value where it first occurs.
+        let isSplit = parameters.list.contains { $0.kind != .value }
+        var (text, bound) = ("", isSplit ? [] : Array(parameters.list.indices))
         func finish() {
             if !text.isEmpty { pieces.append(.text(text, parameters: bound)) }
             (text, bound) = ("", [])
@@ -79,7 +89,7 @@ struct SQLRewriter {
                 }
                 if group.contains(token), var current = rows {
                     current.text += current.text.isEmpty || part.space.isEmpty ? "" : " "
-                    if let parameter = parameters.indexes[token] {
+                    if let parameter = parameters.numbers.indexes[token] {
                         current.text += "?"
                         current.parameters.append(parameter)
                     } else {
@@ -95,15 +105,21 @@ struct SQLRewriter {
                 }
             }
             text += part.space
-            guard let token = part.token, let parameter = parameters.indexes[token] else {
+            guard isSplit, let token = part.token, let parameter = parameters.numbers.indexes[token] else {
                 text += part.text
                 continue
             }
-            // A list is a single parameter with a JSON array, so that the text does not depend on the number of values.
-            let isList = parameters.list[parameter].kind == .list
-            text += isList ? "SELECT value FROM json_each(\(part.text))" : part.text
-            if seen.insert(parameter).inserted { bound.append(parameter) }
+            if parameters.list[parameter].kind == .list {
+                finish()
+                pieces.append(.list(parameter: parameter))
+                continue
+            }
+            let tokens = parameters.numbers.tokens[parameter]
+            let name = parameters.numbers.isRenumbered ? nil : tokens.map(self.sql.text).first { !$0.hasPrefix("?") }
+            text += name ?? (tokens.count == 1 ? "?" : ":_\(parameter + 1)")
+            if token == tokens[0] { bound.append(parameter) }
         }
+        text += suffix
         finish()
         return pieces
     }

@@ -29,7 +29,7 @@ struct Diagnostics {
     private mutating func add(_ severity: Diagnostic.Severity, _ file: SourceFile, _ offset: Int, _ message: String) {
         let (line, column) = file.position(of: offset)
         self.list.append(
-            Diagnostic(severity: severity, path: file.path, line: line, column: column, message: message))
+            Diagnostic(severity: severity, path: file.path, line: line, column: column, message: message.printable))
     }
 }
 

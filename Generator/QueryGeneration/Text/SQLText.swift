@@ -19,6 +19,11 @@ struct SQLText {
         self.depths = depths
     }
 
+    init(_ text: String) {
+        let file = SourceFile(path: "", text: text)
+        self.init(file, Token.all(in: file.bytes, 0..<file.bytes.count))
+    }
+
     var count: Int { self.tokens.count }
 
     /// The bytes from the first to the last token.
@@ -63,10 +68,15 @@ struct SQLText {
         switch self.tokens[index].kind {
         case .word: return self.text(index)
         case .quotedName, .string:
-            let text = self.text(index)
-            guard text.utf8.count >= 2, let quote = text.first, quote != "x", quote != "X" else { return nil }
-            let inner = text.dropFirst().dropLast()
-            return quote == "[" ? String(inner) : inner.replacingDoubled(quote)
+            // Work with bytes, because Swift treats a quote and a following accent as one character.
+            let bytes = self.file.bytes[self.tokens[index].range]
+            guard bytes.count >= 2, let quote = bytes.first, !Token.isName(quote) else { return nil }
+            var (name, rest) = ([UInt8](), bytes.dropFirst().dropLast())
+            while let byte = rest.popFirst() {
+                name.append(byte)
+                if byte == quote, quote != UInt8(ascii: "[") { _ = rest.popFirst() }
+            }
+            return String(decoding: name, as: UTF8.self)
         default: return nil
         }
     }
@@ -97,19 +107,25 @@ struct SQLText {
     }
 }
 
-extension StringProtocol {
-    /// Returns the text with each doubled quote replaced with a single one.
-    fileprivate func replacingDoubled(_ quote: Character) -> String {
-        var result = ""
-        var isSecond = false
-        for character in self {
-            if character == quote, isSecond {
-                isSecond = false
-                continue
-            }
-            isSecond = character == quote
-            result.append(character)
+extension String {
+    /// Returns the text as a SQL string or name: between two quotes, and with each quote inside doubled.
+    func enclosed(in quote: Unicode.Scalar) -> String {
+        var result = String.UnicodeScalarView([quote])
+        for scalar in self.unicodeScalars { result += scalar == quote ? [quote, quote] : [scalar] }
+        result.append(quote)
+        return String(result)
+    }
+
+    /// The text with a space in place of each character that ends a line, controls a terminal, or changes the direction
+    /// of the text around it.
+    var printable: String { String(String.UnicodeScalarView(self.unicodeScalars.map { $0.isControl ? " " : $0 })) }
+}
+
+extension Unicode.Scalar {
+    var isControl: Bool {
+        switch self.value {
+        case 0..<0x20, 0x7f...0x9f, 0x2028...0x202e, 0x2066...0x2069, 0xfeff: true
+        default: false
         }
-        return result
     }
 }

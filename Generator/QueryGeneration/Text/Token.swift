@@ -23,6 +23,12 @@ struct Token {
         Mistake(self.range.lowerBound, "this \(self.kind == .comment ? "comment" : "quote") is not closed")
     }
 
+    /// Returns `true` if a byte can be part of a name. SQLite accepts all characters beyond ASCII, and `$`.
+    static func isName(_ byte: UInt8) -> Bool {
+        (byte >= 97 && byte <= 122) || (byte >= 65 && byte <= 90) || byte == 95 || byte >= 128
+            || (byte >= 48 && byte <= 57) || byte == 36
+    }
+
     /// Splits SQL into tokens. This never fails. Unexpected characters become symbols, and ``isClosed`` is `false` for
     /// an unclosed quote or comment.
     static func all(in bytes: [UInt8], _ range: Range<Int>) -> [Token] {
@@ -53,12 +59,6 @@ private struct TokenScanner {
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 32 || (byte >= 9 && byte <= 13) }
 
     private static func isDigit(_ byte: UInt8) -> Bool { byte >= 48 && byte <= 57 }
-
-    /// Returns `true` if a byte can be part of a name. SQLite accepts all characters beyond ASCII, and `$`.
-    private static func isName(_ byte: UInt8) -> Bool {
-        (byte >= 97 && byte <= 122) || (byte >= 65 && byte <= 90) || byte == 95 || byte >= 128 || self.isDigit(byte)
-            || byte == 36
-    }
 
     mutating func next() -> Token? {
         while self.position < self.end, Self.isSpace(self.bytes[self.position]) { self.position += 1 }
@@ -101,9 +101,9 @@ private struct TokenScanner {
             self.skip(Self.isDigit)
             return .parameter
         case UInt8(ascii: ":"), UInt8(ascii: "@"), UInt8(ascii: "$"), UInt8(ascii: "#"):
-            guard Self.isName(self.byte(1)) else { break }
+            guard Token.isName(self.byte(1)) else { break }
             self.position += 1
-            self.skip(Self.isName)
+            self.skipParameterName()
             return .parameter
         default: break
         }
@@ -112,16 +112,28 @@ private struct TokenScanner {
 
     private mutating func scanWordOrSymbol(_ first: UInt8) -> Token.Kind {
         if Self.isDigit(first) || (first == UInt8(ascii: ".") && Self.isDigit(self.byte(1))) {
-            self.skip { Self.isName($0) || $0 == UInt8(ascii: ".") }
+            self.skip { Token.isName($0) || $0 == UInt8(ascii: ".") }
             return .number
         }
-        if Self.isName(first) {
-            self.skip(Self.isName)
+        if Token.isName(first) {
+            self.skip(Token.isName)
             return .word
         }
         // Operators of several characters become several symbols, which makes no difference here.
         self.position += 1
         return .symbol
+    }
+
+    /// Skips a name with the syntax of Tcl, which SQLite allows in parameters: `$first::second(index)`.
+    private mutating func skipParameterName() {
+        self.skip(Token.isName)
+        while self.byte(0) == UInt8(ascii: ":"), self.byte(1) == UInt8(ascii: ":") {
+            self.position += 2
+            self.skip(Token.isName)
+        }
+        guard self.byte(0) == UInt8(ascii: "(") else { return }
+        self.skip { $0 != UInt8(ascii: ")") && !Self.isSpace($0) }
+        if self.byte(0) == UInt8(ascii: ")") { self.position += 1 }
     }
 
     private mutating func skip(_ condition: (UInt8) -> Bool) {

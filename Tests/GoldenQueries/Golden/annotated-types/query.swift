@@ -3,7 +3,7 @@
 import DqliteClient
 
 /// A row of `annotatedTypes`.
-struct AnnotatedTypesRow: DqliteRecord {
+struct AnnotatedTypesRow: DqliteCodableRecord {
     var price: Float
     var pages: Int32
 

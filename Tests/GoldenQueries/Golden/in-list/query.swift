@@ -8,11 +8,9 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<String> {
-        var query = DqliteQuery(
-            unsafeSQL: """
-                SELECT title FROM book WHERE id IN (SELECT value FROM json_each(:ids))
-                """, isReadOnly: true)
-        query.bindings.append(list: ids)
+        var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id IN (", isReadOnly: true)
+        query.append(list: ids)
+        query.sql += ")"
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }

@@ -11,6 +11,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> Int {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name) VALUES (:name)", isReadOnly: false)
         query.bindings.append(name)
-        return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).lastInsertRowID)
+        let result = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
+        return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
 }

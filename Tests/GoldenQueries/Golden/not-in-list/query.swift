@@ -15,10 +15,11 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<String> {
         var query = DqliteQuery(
             unsafeSQL: """
-                SELECT title FROM book WHERE added > :since AND id NOT IN (SELECT book FROM tag WHERE name IN (SELECT value FROM json_each(:names)))
+                SELECT title FROM book WHERE added > :since AND id NOT IN (SELECT book FROM tag WHERE name IN (
                 """, isReadOnly: true)
         query.bindings.append(since)
-        query.bindings.append(list: names)
+        query.append(list: names)
+        query.sql += "))"
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }

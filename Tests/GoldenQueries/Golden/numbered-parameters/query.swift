@@ -12,8 +12,8 @@ extension DqliteQueryable {
             unsafeSQL: """
                 SELECT title FROM book WHERE author = ?2 AND (price < ?1 OR price > ?1 * 2)
                 """, isReadOnly: true)
-        query.bindings.append(author)
         query.bindings.append(price)
+        query.bindings.append(author)
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }

@@ -28,7 +28,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<QuotedNamesRow> {
         let query = DqliteQuery(
             unsafeSQL: """
-                SELECT "title", [price], `pages` FROM "book" WHERE "title" = 'it''s' OR title = '\"""' OR title = '\\'
+                SELECT "title", [price], `pages` FROM "book" WHERE "title" = 'it''s' OR title = '""\"' OR title = '\\'
                 """, isReadOnly: true)
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }

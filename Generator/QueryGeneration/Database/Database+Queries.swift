@@ -1,0 +1,11 @@
+extension Database {
+    /// Returns the statement that creates a table, followed by those of its indexes and triggers.
+    func definitions(of table: String) -> [SQLText] {
+        var definitions: [SQLText] = []
+        let condition = "sql IS NOT NULL AND tbl_name = \(Schema.quoted(table)) COLLATE NOCASE"
+        try? self.rows("SELECT sql FROM sqlite_schema WHERE \(condition) ORDER BY type <> 'table'") {
+            definitions.append(SQLText($0.text(0)))
+        }
+        return definitions
+    }
+}

@@ -1,0 +1,84 @@
+extension Schema {
+    /// Sets the types of columns from the configuration, and reports settings that have no effect.
+    ///
+    /// - Returns: The enums to generate.
+    mutating func apply(
+        _ settings: Configuration, _ database: Database, _ diagnostics: inout Diagnostics
+    ) throws(SQLError) -> [ColumnEnum] {
+        guard let file = settings.file else { return [] }
+        // The first four also apply to the results of expressions.
+        let declared = Set(
+            ["INTEGER", "REAL", "TEXT", "BLOB"] + self.columns.flatMap { TypeMap.keys($0.declaredType) })
+        for type in settings.declaredTypes where !declared.contains(type.text) {
+            let hint = Suggestion.hint(for: type.text, in: declared.sorted())
+            diagnostics.warning(file, type.offset, "no column is declared as \(type.text)\(hint)")
+        }
+        var enums: [ColumnEnum] = []
+        for setting in settings.columns {
+            do throws(Mistake) {
+                try self.setType(setting)
+                if self.table(setting.table)?.isView == true {
+                    diagnostics.warning(
+                        file, setting.offset,
+                        "the columns of the view \(setting.table) have the types of their tables; set the type there")
+                }
+                guard setting.kind == .enum else { continue }
+                let new = try ColumnEnum(setting, database)
+                guard let known = enums.first(where: { $0.name == new.name }) else {
+                    enums.append(new)
+                    continue
+                }
+                guard known.hasSameCases(as: new) else {
+                    throw Mistake(
+                        setting.offset, "another column has the enum \(new.name) with other values; rename one of them")
+                }
+            } catch {
+                diagnostics.error(file, error.offset, error.message)
+            }
+        }
+        try self.passOnIDs(database)
+        // A stored form changes the storage classes of a column.
+        try self.addContents(database)
+        return enums
+    }
+
+    private mutating func setType(_ setting: Configuration.ColumnType) throws(Mistake) {
+        guard let table = self.table(setting.table) else {
+            let hint = Suggestion.hint(for: setting.table, in: self.tables.map(\.name))
+            throw Mistake(setting.offset, "no such table: \(setting.table)\(hint)")
+        }
+        guard let index = self.index(of: setting.column, in: table) else {
+            let hint = Suggestion.hint(for: setting.column, in: self.columns[table.columns].map(\.name))
+            throw Mistake(setting.offset, "no such column: \(setting.table).\(setting.column)\(hint)")
+        }
+        self.columns[index].type = setting.type.applied(to: self.columns[index].type)
+        self.columns[index].isConfigured = true
+        self.columns[index].isID = setting.kind == .id
+    }
+
+    /// Gives the type of each ID to the columns that refer to it, directly or through other columns, unless they have
+    /// their own setting.
+    private mutating func passOnIDs(_ database: Database) throws(SQLError) {
+        guard self.columns.contains(where: \.isID) else { return }
+        var references: [(child: Int, parent: Int)] = []
+        for table in self.tables where !table.isView && !table.isVirtual {
+            let list = "pragma_foreign_key_list(\(Self.quoted(table.name)))"
+            try database.rows("SELECT \"from\", \"table\", \"to\", seq FROM \(list)") { row in
+                guard let child = self.index(of: row.text(0), in: table), let parent = self.table(row.text(1)) else {
+                    return
+                }
+                // Without a list of columns, a foreign key refers to the primary key.
+                let key = parent.columns.first { self.columns[$0].keyPosition == row.integer(3) + 1 }
+                if let column = row.isNull(2) ? key : self.index(of: row.text(2), in: parent) {
+                    references.append((child, column))
+                }
+            }
+        }
+        while let (child, parent) = references.first(where: { self.columns[$1].isID && !self.columns[$0].isConfigured })
+        {
+            self.columns[child].type = self.columns[parent].type
+            self.columns[child].isConfigured = true
+            self.columns[child].isID = true
+        }
+    }
+}

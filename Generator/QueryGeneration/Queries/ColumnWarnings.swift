@@ -1,0 +1,123 @@
+/// Warns about columns whose values do not fit their Swift types, at the first statement that uses them.
+final class ColumnWarnings {
+    /// A parameter or a result that comes from a column.
+    struct Use {
+        /// The index in ``Schema/columns``.
+        var column: Int
+        var type: SwiftType
+        var isAnnotated: Bool
+        var offset: Int
+    }
+
+    private let schema: Schema
+    private let database: Database
+    /// A database for evaluating defaults. In the other one, the date functions are only declared.
+    private let scratch = Database()
+    private var checked: [Int: Set<SwiftType>] = [:]
+
+    init(_ schema: Schema, _ database: Database) {
+        self.schema = schema
+        self.database = database
+    }
+
+    func check(_ use: Use, in file: SourceFile, _ diagnostics: inout Diagnostics) {
+        let column = self.schema.columns[use.column]
+        let isGuess = !use.isAnnotated && !column.isConfigured
+        guard isGuess || use.type != .string, self.checked[use.column, default: []].insert(use.type).inserted,
+            let problem = (isGuess ? self.unindexed(column) : nil) ?? self.conversion(column, use.type)
+                ?? self.otherDefault(column, use.type)
+        else { return }
+        diagnostics.warning(file, use.offset, "\(column.table).\(column.name) \(problem)")
+    }
+
+    private func setting(_ column: Schema.Column, _ type: String) -> String {
+        "add \"column: \(column.table).\(column.name) \(type)\" to queries.conf"
+    }
+
+    private func unindexed(_ column: Schema.Column) -> String? {
+        guard column.declaredType.isEmpty, self.schema.table(column.table)?.isVirtual == true,
+            let sql = self.database.definitions(of: column.table).first,
+            sql.tokens.indices.contains(where: {
+                sql.name($0)?.lowercased() == column.name.lowercased()
+                    && (sql.isWord($0 + 1, "UNINDEXED") || sql.isWord($0 - 2, "NOTINDEXED"))
+            })
+        else { return nil }
+        return "is not indexed and can contain any type, but is treated as text; " + self.setting(column, "TYPE")
+    }
+
+    /// Describes how the affinity of a column changes the values of a type.
+    private func conversion(_ column: Schema.Column, _ type: SwiftType) -> String? {
+        if type.name == "Decimal", type.form == nil, self.stored("'1.5'", in: column)?.classes != .text {
+            return "has the type \(column.declaredType), so SQLite rounds a Decimal to about 15 digits; declare it as "
+                + "TEXT, or with a type that contains TEXT, such as DECIMAL_TEXT"
+        }
+        guard let form = type.form, form.classes.isSubset(of: .number), self.stored("1", in: column)?.classes == .text
+        else { return nil }
+        return "has the type \(column.declaredType), so SQLite stores the form \(form.rawValue) as text; declare it as "
+            + (form.classes == .integer ? "INTEGER" : "REAL")
+    }
+
+    /// Describes how the default of a column differs from the values of a type.
+    private func otherDefault(_ column: Schema.Column, _ type: SwiftType) -> String? {
+        guard let expression = column.defaultValue, type.form != .standard,
+            let (classes, text) = self.stored(expression, in: column), classes != .null
+        else { return nil }
+        let start = "has the default \(expression), which stores "
+        if type.form != .json, type.name == "Date" || type.name == "UUID" {
+            let form = type.name == "Date" ? Self.dateForm(classes, text) : Self.uuidForm(classes, text)
+            let expected = type.form ?? .standard
+            // Numeric affinity stores a REAL without a fraction as an INTEGER.
+            if form == expected || (form == .unixSeconds && expected == .unixReal) { return nil }
+            if text == "0", expected.classes.isSubset(of: .number) { return nil }
+            return start + "another form than the \(expected.rawValue) form of \(type.name), so comparisons are wrong; "
+                + (form.map { self.setting(column, "\(type.name) \($0.rawValue)") } ?? "change the default or the type")
+        }
+        let expected: [String: StorageClasses] = [
+            "Bool": .integer, "Int": .integer, "Double": .number, "String": .text, "[UInt8]": .blob, "Data": .blob,
+            "DqliteDay": .text,
+        ]
+        guard type.form == nil, let expected = expected[type.name],
+            !classes.isSubset(of: expected) || (type.name == "DqliteDay" && Self.dateForm(classes, text) != .day)
+        else { return nil }
+        return start + "a value that is not a valid \(type.name); change the default, or "
+            + self.setting(column, "TYPE")
+    }
+
+    /// Returns the value that a column stores for an expression, after SQLite has applied its affinity.
+    private func stored(_ expression: String, in column: Schema.Column) -> (classes: StorageClasses, text: String)? {
+        var result: (StorageClasses, String)?
+        let classes: [String: StorageClasses] = ["integer": .integer, "real": .real, "text": .text, "blob": .blob]
+        // In a STRICT table, ANY has no affinity.
+        let type = column.declaredType.uppercased() == "ANY" ? "" : column.declaredType
+        let declared = type.isEmpty ? "" : type.enclosed(in: "\"")
+        // A default such as `none` or `"none"` is a string, but only without parentheses.
+        let value = SQLText(expression).count == 1 ? expression : "(\(expression)\n)"
+        try? self.scratch.run("CREATE TABLE probe (value \(declared) DEFAULT \(value))")
+        try? self.scratch.run("INSERT INTO probe DEFAULT VALUES")
+        try? self.scratch.rows("SELECT typeof(value), iif(typeof(value) = 'blob', hex(value), value) FROM probe") {
+            result = (classes[$0.text(0)] ?? .null, $0.text(1))
+        }
+        try? self.scratch.run("DROP TABLE probe")
+        return result
+    }
+
+    private static func dateForm(_ classes: StorageClasses, _ text: String) -> StoredForm? {
+        if classes.isSubset(of: .number), let number = Double(text) {
+            if (2_000_000..<3_000_000).contains(number) { return .julianDay }
+            return number > 1e11 ? .unixMilliseconds : classes == .integer ? .unixSeconds : .unixReal
+        }
+        let shape = String(text.map { $0.isNumber ? "0" : $0 })
+        if shape == "0000-00-00" { return .day }
+        if shape == "0000-00-00 00:00:00.000" { return .milliseconds }
+        if shape == "0000-00-00T00:00:00Z" { return .iso8601 }
+        if shape == "0000-00-00T00:00:00.000Z" { return .iso8601Milliseconds }
+        guard shape.hasPrefix("0000-00-00 00:00:00") else { return nil }
+        return shape.hasSuffix("+00:00") ? .offset : shape.dropFirst(20).allSatisfy { $0 == "0" } ? .standard : nil
+    }
+
+    private static func uuidForm(_ classes: StorageClasses, _ text: String) -> StoredForm? {
+        if classes == .blob { return text.utf8.count == 32 ? .blob : nil }
+        guard text.split(separator: "-").map(\.utf8.count) == [8, 4, 4, 4, 12] else { return nil }
+        return text == text.lowercased() ? .standard : .uppercase
+    }
+}

@@ -1,0 +1,54 @@
+/// Finds names in double quotes that are not columns. SQLite reads such a name as a string, so that
+/// `DELETE … WHERE "misspelled" IS NOT NULL` deletes every row.
+struct QuotedNames {
+    let sql: SQLText
+    let schema: Schema
+    let database: Database
+
+    /// Rejects an unknown name. If it stands where a value is expected and resembles no column, it is probably meant as
+    /// a string, and causes only a warning.
+    func check(_ diagnostics: inout Diagnostics) throws(Mistake) {
+        let quoted = self.sql.tokens.indices.filter { self.sql.file.bytes[self.sql.offset($0)] == UInt8(ascii: "\"") }
+        guard !quoted.isEmpty, !self.areNames(quoted) else { return }
+        let tables = self.schema.tables.filter { self.sql.firstName($0.name) != nil }
+        let columns = tables.flatMap(\.columns).map { self.schema.columns[$0].name }
+        for token in quoted where !self.areNames([token]) {
+            let (name, offset) = (self.sql.name(token) ?? "", self.sql.offset(token))
+            let hint = name.isEmpty ? "" : Suggestion.hint(for: name, in: columns)
+            guard hint.isEmpty, self.isValue(token, name) else {
+                let advice = hint.isEmpty ? "; if this is a string, write it in single quotes" : hint
+                throw Mistake(offset, "no such column: \(name)\(advice)")
+            }
+            diagnostics.warning(
+                self.sql.file, offset,
+                "no such column: \(name); SQLite reads it as a string, "
+                    + "so write \(Schema.quoted(name)) if that is intended"
+            )
+        }
+    }
+
+    /// Returns `true` if the statement is still valid with some tokens in backticks, which never enclose a string.
+    private func areNames(_ tokens: [Int]) -> Bool {
+        var (text, end) = ("", self.sql.range.lowerBound)
+        for token in tokens {
+            text += self.sql.file.text(end..<self.sql.offset(token)) + (self.sql.name(token) ?? "").enclosed(in: "`")
+            end = self.sql.tokens[token].range.upperBound
+        }
+        return (try? self.database.prepare(text + self.sql.file.text(end..<self.sql.range.upperBound))) != nil
+    }
+
+    private func isValue(_ token: Int, _ name: String) -> Bool {
+        let sql = self.sql
+        if name.isEmpty || name.utf8.contains(UInt8(ascii: "%")) || name.lowercased() == "now" { return true }
+        if !name.unicodeScalars.contains(where: \.properties.isAlphabetic) { return true }
+        if sql.isSymbol(token - 1, "=") || (sql.isSymbol(token - 2, "<") && sql.isSymbol(token - 1, ">")) {
+            return true
+        }
+        if sql.isWord(token - 1, in: ["LIKE", "GLOB", "MATCH", "THEN", "ELSE"]) { return true }
+        guard let open = (0..<token).last(where: { sql.depths[$0] < sql.depths[token] }),
+            !sql.isWord(open + 1, in: ["SELECT", "WITH"])
+        else { return false }
+        let isLaterArgument = sql.isSymbol(token - 1, ",") && !sql.isWord(open - 1, in: ["OVER", "AS"])
+        return sql.isWord(open - 1, in: ["IN", "VALUES"]) || isLaterArgument
+    }
+}

@@ -1,0 +1,1 @@
+../Golden/autoincrement/migrations.swift

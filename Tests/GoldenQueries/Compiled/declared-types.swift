@@ -1,0 +1,1 @@
+../Golden/declared-types/query.swift

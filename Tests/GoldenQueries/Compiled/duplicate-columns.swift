@@ -1,0 +1,1 @@
+../Golden/duplicate-columns/query.swift

@@ -1,0 +1,1 @@
+../Golden/enum-values/query.swift

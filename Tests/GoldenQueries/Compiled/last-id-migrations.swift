@@ -1,0 +1,1 @@
+../Golden/last-id/migrations.swift

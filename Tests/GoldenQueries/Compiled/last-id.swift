@@ -1,0 +1,1 @@
+../Golden/last-id/query.swift

@@ -1,0 +1,1 @@
+../Golden/list-affinity/query.swift

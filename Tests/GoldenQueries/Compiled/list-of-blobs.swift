@@ -1,0 +1,1 @@
+../Golden/list-of-blobs/query.swift

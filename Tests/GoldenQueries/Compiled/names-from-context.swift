@@ -1,0 +1,1 @@
+../Golden/names-from-context/query.swift

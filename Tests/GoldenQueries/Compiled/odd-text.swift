@@ -1,0 +1,1 @@
+../Golden/odd-text/query.swift

@@ -1,0 +1,1 @@
+../Golden/optional-parameters/query.swift

@@ -1,0 +1,1 @@
+../Golden/parameter-styles/query.swift

@@ -1,0 +1,1 @@
+../Golden/warning-column-types/query.swift

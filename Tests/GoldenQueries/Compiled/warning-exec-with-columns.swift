@@ -1,0 +1,1 @@
+../Golden/warning-exec-with-columns/query.swift

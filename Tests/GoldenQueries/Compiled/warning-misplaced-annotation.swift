@@ -1,0 +1,1 @@
+../Golden/warning-misplaced-annotation/query.swift

@@ -1,0 +1,1 @@
+../Golden/warning-quoted-string/query.swift

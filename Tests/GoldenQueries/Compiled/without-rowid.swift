@@ -1,0 +1,1 @@
+../Golden/without-rowid/query.swift

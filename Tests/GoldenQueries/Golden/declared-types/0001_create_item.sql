@@ -1,0 +1,2 @@
+CREATE TABLE item (id INTEGER PRIMARY KEY, price MONEY NOT NULL, sold TINYINT(1) NOT NULL, size TINYINT, tax DECIMAL(4, 2));
+CREATE VIEW sold_item AS SELECT id, price FROM item WHERE sold;

@@ -1,0 +1,2 @@
+-- name: declaredTypes :optional
+SELECT price, sold, size, tax FROM item WHERE id = :id;

@@ -1,2 +1,0 @@
--- name: errorExecWithColumns :exec
-SELECT title FROM book;

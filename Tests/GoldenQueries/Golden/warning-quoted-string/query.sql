@@ -1,0 +1,3 @@
+-- name: frenchAuthors :many
+-- scan: ok
+SELECT "name" FROM author WHERE "country" = "France" OR name IN ("1", "it's");
