@@ -283,7 +283,8 @@ let package = Package(
         .executableTarget(
             name: "compare-queries",
             dependencies: [
-                "QueryGeneration", "TestSupport", .product(name: "ArgumentParser", package: "swift-argument-parser"),
+                "CSQLite", "QueryGeneration", "TestSupport",
+                .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             path: "Tests/QueryComparison", swiftSettings: settings),
         // Compiles the expected code of all test cases. Each file is named `query.swift`, but file names in a module
@@ -294,6 +295,18 @@ let package = Package(
         .testTarget(
             name: "QueryGenerationTests", dependencies: ["DqliteTesting", "GoldenQueries", "QueryGeneration"],
             swiftSettings: settings),
+        // Runs the expected code of all test cases on a node, and compares it with plain SQLite.
+        .testTarget(
+            name: "GeneratedQueryTests",
+            dependencies: [
+                "CSQLite", "DqliteTesting", "GoldenQueries", .product(name: "Logging", package: "swift-log"),
+                .product(name: "NIOCore", package: "swift-nio"),
+            ],
+            swiftSettings: settings),
+        // Uses the plugin as an application does, with the examples of docs/queries.md.
+        .testTarget(
+            name: "QueryPluginTests", dependencies: ["DqliteTesting", "TestSupport"], swiftSettings: settings,
+            plugins: ["DqliteQueriesPlugin"]),
         .target(
             name: "TestSupport", dependencies: ["DqliteThreads"], path: "Tests/TestSupport", swiftSettings: settings),
         // A simulated disk for logs, which can lose and tear writes.

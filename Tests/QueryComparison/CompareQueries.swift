@@ -32,6 +32,7 @@ struct CompareQueries: ParsableCommand {
         let optional = percent(comparison.optionalWithoutNeed, comparison.neverNull)
         let untyped = percent(comparison.untypedWithoutNeed, comparison.ofOneType)
         print("\(comparison.statements) statements (\(comparison.rejected) more were rejected)")
+        print("\(comparison.functions) functions with parameters")
         print("\(comparison.contradictions.count) contradictions")
         print("\(optional)% of \(comparison.neverNull) columns without NULL are optional (limit: 10%)")
         print("\(untyped)% of \(comparison.ofOneType) columns of one type have no Swift type (limit: 5%)")

@@ -6,6 +6,8 @@ import TestSupport
 struct Comparison {
     private(set) var statements = 0
     private(set) var rejected = 0
+    /// The number of statements with parameters whose generated SQL was compared with the original.
+    private(set) var functions = 0
     /// The number of columns without NULL. This and the next three counters include only results with at least 40 rows.
     private(set) var neverNull = 0
     private(set) var optionalWithoutNeed = 0
@@ -30,7 +32,17 @@ struct Comparison {
             return database
         }
         var writer = RandomStatement(definition, random)
-        for _ in 0..<20 { self.compare(writer.statement(), empty, schema, databases, "seed \(seed)") }
+        var functions = FunctionComparison(
+            analyzer: QueryAnalyzer(database: empty, schema: schema), databases: Array(databases.prefix(4)),
+            random: random)
+        for table in definition.tables { functions.compareTypes(of: table) }
+        for _ in 0..<20 {
+            let sql = writer.statement()
+            self.compare(sql, empty, schema, databases, "seed \(seed)")
+            functions.compareEffects(of: sql)
+        }
+        self.functions += functions.count
+        self.contradictions += functions.contradictions.map { "seed \(seed): \($0)" }
     }
 
     private mutating func compare(

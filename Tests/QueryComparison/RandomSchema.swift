@@ -14,6 +14,9 @@ enum ValueKind: CaseIterable {
         }
     }
 
+    /// A STRICT table has no type for conditions.
+    func declaredType(isStrict: Bool) -> String { isStrict && self == .condition ? "INTEGER" : self.declaredType }
+
     /// Returns a random literal. There are only a few different values, so that comparisons often succeed.
     func literal(using random: inout SeededRandom) -> String {
         switch self {
@@ -38,6 +41,7 @@ struct RandomSchema {
     struct Table {
         var name: String
         var columns: [Column]
+        var isStrict: Bool
     }
 
     private(set) var tables: [Table] = []
@@ -45,29 +49,46 @@ struct RandomSchema {
 
     init(using random: inout SeededRandom) {
         for number in 0..<Int.random(in: 2...4, using: &random) { self.addTable("t\(number)", using: &random) }
+        self.definitions.append("CREATE TABLE log (id INTEGER PRIMARY KEY AUTOINCREMENT, event TEXT NOT NULL, value)")
+        for table in self.tables where random.once(in: 2) { self.addTrigger(table, using: &random) }
+    }
+
+    private mutating func addTrigger(_ table: Table, using random: inout SeededRandom) {
+        let event = ["INSERT", "UPDATE", "DELETE"].randomElement(using: &random)!
+        let column = table.columns.randomElement(using: &random)!
+        let value = "\(event == "DELETE" ? "old" : "new").\(column.name)"
+        let isBefore = Bool.random(using: &random)
+        let skip = isBefore ? "SELECT RAISE(IGNORE) WHERE \(value) = \(column.kind.literal(using: &random)); " : ""
+        self.definitions.append(
+            "CREATE TRIGGER \(table.name)_trigger \(isBefore ? "BEFORE" : "AFTER") \(event) ON \(table.name) "
+                + "BEGIN \(skip)INSERT INTO log (event, value) VALUES ('\(event)', \(value)); END")
     }
 
     private mutating func addTable(_ name: String, using random: inout SeededRandom) {
         var columns: [Column] = []
         var definitions: [String] = []
         let isWithoutRowID = random.once(in: 5)
+        let isStrict = random.once(in: 4)
         if isWithoutRowID || Bool.random(using: &random) {
             columns.append(Column(name: "id", kind: .integer, isNotNull: true))
-            definitions.append("id INTEGER PRIMARY KEY" + (isWithoutRowID ? " NOT NULL" : ""))
+            let option = isWithoutRowID ? " NOT NULL" : Bool.random(using: &random) ? " AUTOINCREMENT" : ""
+            definitions.append("id INTEGER PRIMARY KEY" + option)
         }
         for number in 0..<Int.random(in: 1...5, using: &random) {
             let column = Column(
                 name: "c\(number)", kind: ValueKind.allCases.randomElement(using: &random)!,
                 isNotNull: Bool.random(using: &random))
             columns.append(column)
-            definitions.append("\(column.name) \(column.kind.declaredType)\(column.isNotNull ? " NOT NULL" : "")")
+            let constraints = (column.isNotNull ? " NOT NULL" : "") + (random.once(in: 12) ? " UNIQUE" : "")
+            definitions.append("\(column.name) \(column.kind.declaredType(isStrict: isStrict))\(constraints)")
         }
         if let source = columns.last(where: { $0.kind == .integer }), random.once(in: 5) {
             let storage = Bool.random(using: &random) ? "STORED" : "VIRTUAL"
             columns.append(Column(name: "g", kind: .integer, isNotNull: source.isNotNull, isGenerated: true))
             definitions.append("g INTEGER\(source.isNotNull ? " NOT NULL" : "") AS (\(source.name) + 1) \(storage)")
         }
-        let options = isWithoutRowID ? " WITHOUT ROWID" : ""
+        let options = ((isStrict ? [" STRICT"] : []) + (isWithoutRowID ? [" WITHOUT ROWID"] : [])).joined(
+            separator: ",")
         self.definitions.append("CREATE TABLE \(name) (\(definitions.joined(separator: ", ")))\(options)")
         for number in 0..<Int.random(in: 0...2, using: &random) {
             let keys = columns.shuffled(using: &random).prefix(Int.random(in: 1...2, using: &random)).map {
@@ -75,7 +96,7 @@ struct RandomSchema {
             }
             self.definitions.append("CREATE INDEX \(name)_i\(number) ON \(name) (\(keys.joined(separator: ", ")))")
         }
-        self.tables.append(Table(name: name, columns: columns))
+        self.tables.append(Table(name: name, columns: columns, isStrict: isStrict))
     }
 
     /// Returns statements that insert random rows, whose values have the declared types.

@@ -25,13 +25,12 @@ struct RandomStatement {
     }
 
     mutating func statement() -> String {
-        switch self.random.below(20) {
-        case 0: return self.insert()
-        case 1: return self.update()
+        switch self.random.below(24) {
+        case 0, 20, 21: return self.insert()
+        case 1, 22, 23: return self.update()
         case 2:
             let table = self.pick(self.schema.tables)
-            let scope = table.columns.map { Source(name: $0.name, kind: $0.kind) }
-            return "DELETE FROM \(table.name) WHERE \(self.condition(scope, 1)) RETURNING \(self.items(scope, 1).sql)"
+            return "DELETE FROM \(table.name) WHERE \(self.condition(self.scope(table), 1))\(self.returning(table))"
         case 3: return self.withClause()
         case 4: return self.recursion()
         case 5, 6:
@@ -52,25 +51,65 @@ struct RandomStatement {
 
     // MARK: Changes
 
+    private func scope(_ table: RandomSchema.Table, prefix: String = "") -> [Source] {
+        table.columns.map { Source(name: prefix + $0.name, kind: $0.kind) }
+    }
+
+    private mutating func returning(_ table: RandomSchema.Table) -> String {
+        if self.chance(15) { return "" }
+        return " RETURNING " + (self.chance(25) ? "*" : self.items(self.scope(table), 1).sql)
+    }
+
+    /// Returns a value to store. The analysis assumes that it has the type of its column. Only a STRICT table enforces
+    /// this, so it can also receive a number that it converts.
+    private mutating func stored(_ column: RandomSchema.Column, _ table: RandomSchema.Table, _ scope: [Source])
+        -> String
+    {
+        if !column.isNotNull, self.chance(25) { return "NULL" }
+        if table.isStrict, self.chance(15) { return self.pick(["1", "2.0", "'3'"]) }
+        let sources = scope.filter { $0.kind == column.kind }
+        let literal = column.kind.literal(using: &self.random)
+        guard !sources.isEmpty, self.chance(50) else { return literal }
+        let source = self.pick(sources).name
+        return self.pick([source, "coalesce(\(source), \(literal))", "max(\(source), \(literal))"])
+    }
+
+    private mutating func assignments(_ table: RandomSchema.Table, _ scope: [Source]) -> String {
+        let columns = table.columns.filter { !$0.isGenerated }.shuffled(using: &self.random)
+        return columns.prefix(self.pick([1, 2])).map { "\($0.name) = \(self.stored($0, table, scope))" }
+            .joined(separator: ", ")
+    }
+
     private mutating func insert() -> String {
         let table = self.pick(self.schema.tables)
-        let columns = table.columns.filter { !$0.isGenerated }
-        let values = columns.map { column in
-            !column.isNotNull && self.chance(30) ? "NULL" : column.kind.literal(using: &self.random)
+        let all = table.columns.filter { !$0.isGenerated }
+        let columns = all.filter { $0.name != "id" || self.chance(60) }
+        let names =
+            columns.count == all.count && self.chance(30) ? "" : " (\(columns.map(\.name).joined(separator: ", ")))"
+        func row(_ scope: [Source], _ statement: inout Self) -> String {
+            columns.map { statement.stored($0, table, scope) }.joined(separator: ", ")
         }
-        let scope = table.columns.map { Source(name: $0.name, kind: $0.kind) }
-        let conflict = self.chance(50) ? "OR REPLACE " : "OR IGNORE "
-        return "INSERT \(conflict)INTO \(table.name) (\(columns.map(\.name).joined(separator: ", "))) "
-            + "VALUES (\(values.joined(separator: ", "))) RETURNING \(self.items(scope, 1).sql)"
+        let source: String
+        if self.chance(25) {
+            let (from, scope) = self.table(2)
+            source = "SELECT \(row(scope, &self)) FROM \(from) WHERE \(self.condition(scope, 2))"
+        } else {
+            source = "VALUES " + (0..<self.pick([1, 1, 2])).map { _ in "(\(row([], &self)))" }.joined(separator: ", ")
+        }
+        let update = self.assignments(table, self.scope(table) + self.scope(table, prefix: "excluded."))
+        let (verb, upsert) = self.pick([
+            ("INSERT", ""), ("INSERT OR REPLACE", ""), ("INSERT OR IGNORE", ""), ("INSERT", " ON CONFLICT DO NOTHING"),
+            ("INSERT", " ON CONFLICT DO UPDATE SET \(update)"),
+        ])
+        return "\(verb) INTO \(table.name)\(names) \(source)\(upsert)\(self.returning(table))"
     }
 
     private mutating func update() -> String {
         let table = self.pick(self.schema.tables)
-        let scope = table.columns.map { Source(name: $0.name, kind: $0.kind) }
-        let column = self.pick(table.columns.filter { !$0.isGenerated })
-        let value = column.kind.literal(using: &self.random)
-        return "UPDATE OR IGNORE \(table.name) SET \(column.name) = \(value) WHERE \(self.condition(scope, 1)) "
-            + "RETURNING \(self.items(scope, 1).sql)"
+        let other = self.chance(20) ? self.table(2) : nil
+        let scope = self.scope(table, prefix: table.name + ".") + (other?.scope ?? [])
+        return "UPDATE OR \(self.pick(["IGNORE", "REPLACE"])) \(table.name) SET \(self.assignments(table, scope))"
+            + "\(other.map { " FROM " + $0.sql } ?? "") WHERE \(self.condition(scope, 1))\(self.returning(table))"
     }
 
     // MARK: Queries

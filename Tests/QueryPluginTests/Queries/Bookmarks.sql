@@ -1,0 +1,22 @@
+-- Queries/Bookmarks.sql
+-- name: recentBookmarks :many
+-- Bookmarks newer than a date.
+SELECT id, url, created FROM bookmark WHERE created > :since ORDER BY created DESC;
+
+-- name: addBookmark :lastid
+INSERT INTO bookmark (url, tags) VALUES (:url, :tags);
+
+-- name: bookmarkPage :many
+-- scan: ok
+SELECT url FROM bookmark WHERE url LIKE ? ORDER BY url LIMIT ? OFFSET ?;
+
+-- name: markBookmarks :execrows
+UPDATE bookmark SET state = :state WHERE id IN (:ids);
+
+-- name: addPayments :exec
+-- values: many
+INSERT INTO payment (bookmark, day, amount) VALUES (:bookmark, :day, :amount);
+
+/* name: ListPayments :many */
+SELECT sqlc.embed(bookmark), payment.amount FROM payment JOIN bookmark ON bookmark.id = payment.bookmark
+WHERE bookmark.id IN (sqlc.slice(ids)) AND (sqlc.narg(day) IS NULL OR payment.day = @day);
