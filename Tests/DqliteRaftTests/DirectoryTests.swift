@@ -29,6 +29,25 @@ import Testing
         cluster.nodes.filter { $0.value.isRunning && $0.value.raft.role == .leader }.map(\.key)
     }
 
+    /// The voters of a recovered cluster elect a leader from any directory, but only until the leader has bound them.
+    @Test func leaderBindsUnboundVoters() {
+        let cluster = TestCluster(voters: 3)
+        var configuration = cluster[1].raft.configuration
+        for position in 0..<3 { configuration.servers[position].directory = .unbound }
+        for id: UInt64 in 1...3 { cluster.crash(id) }
+        for id: UInt64 in 1...2 {
+            cluster.restart(id, with: TestStorage(configuration, directory: DirectoryID(rawValue: id + 10)))
+        }
+        cluster.run(ticks: 100)
+        let bound: [DirectoryID?] = [DirectoryID(rawValue: 11), DirectoryID(rawValue: 12), .unbound]
+        #expect(cluster[1].raft.configuration.servers.map(\.directory) == bound)
+        for id: UInt64 in 1...2 { cluster.crash(id) }
+        cluster.restart(1)
+        cluster.restart(2, with: Self.empty)
+        cluster.run(ticks: 100)
+        #expect(Self.leaders(cluster).isEmpty)
+    }
+
     /// Nodes 1 and 2 have committed an entry. Node 2 loses it, so node 3 must not win an election with the vote of node
     /// 2.
     @Test func lostDirectoryDoesNotElectLeader() throws {

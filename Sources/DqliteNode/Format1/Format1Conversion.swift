@@ -6,10 +6,9 @@ import Logging
 /// Converts a data directory of format 1. The database files stay as they are.
 ///
 /// 1. It copies the log to `log/converted`, and converts the configurations on the way. After a crash, it starts again.
-/// 2. It replaces the identity. From then on, the copy counts, and the program that wrote format 1 rejects the
-///    directory.
-/// 3. It converts the record of a half-installed snapshot, deletes the old log, and renames the copy to `log/moving`.
-/// 4. It moves the files of the copy to `log`.
+/// 2. It replaces the identity. From then on, the copy counts.
+/// 3. It renames the copy to `log/replacing`, converts the record of a pending snapshot, and deletes the old log.
+/// 4. It renames the copy to `log/moving`, and moves its files to `log`.
 ///
 /// After a crash in the last two steps, it continues there. The copy is inside `log`, because that directory may be on
 /// a disk of its own.
@@ -19,6 +18,7 @@ struct Format1Conversion {
     var step: () throws -> Void = {}
 
     private var converted: String { self.directory.log + "/converted" }
+    private var replacing: String { self.directory.log + "/replacing" }
     private var moving: String { self.directory.log + "/moving" }
     private var record: String { self.directory.installing + SnapshotInstallation.record }
 
@@ -26,7 +26,7 @@ struct Format1Conversion {
     var isInterrupted: Bool {
         get throws {
             try !self.directory.hasFormat1
-                && (SnapshotFiles.exists(self.converted) || SnapshotFiles.exists(self.moving))
+                && [self.converted, self.replacing, self.moving].contains { try SnapshotFiles.exists($0) }
         }
     }
 
@@ -35,6 +35,11 @@ struct Format1Conversion {
         guard try self.directory.hasFormat1 || self.isInterrupted else { return }
         do {
             if try self.directory.hasFormat1, let identity = try self.directory.identity() {
+                // The old program restores its identity when it runs, even if a part of its log is already deleted.
+                for copy in [self.replacing, self.moving] where try SnapshotFiles.exists(copy) {
+                    throw DqliteNodeError.damage(
+                        .dataDirectory, "an earlier version has run while a part of the log was in \(copy)")
+                }
                 logger.notice(
                     "Converting the data directory from format 1", metadata: ["file.path": "\(self.directory.path)"])
                 if try SnapshotFiles.exists(self.directory.log) {
@@ -45,7 +50,13 @@ struct Format1Conversion {
                 try self.step()
                 try self.directory.replace(self.directory.identityPath, with: try identity.sealedBytes())
             }
-            if try SnapshotFiles.exists(self.converted) { try self.removeOldLog() }
+            if try SnapshotFiles.exists(self.converted) {
+                // An earlier process may have replaced the identity without syncing its name.
+                try SnapshotFiles.syncDirectory(self.directory.path)
+                try self.step()
+                try SnapshotFiles.rename(self.converted, to: self.replacing)
+            }
+            if try SnapshotFiles.exists(self.replacing) { try self.removeOldLog() }
             if try SnapshotFiles.exists(self.moving) { try self.moveNewLog() }
         } catch {
             throw DqliteNodeError(.dataDirectory, "cannot convert \(self.directory.path) from format 1", error)
@@ -108,8 +119,7 @@ struct Format1Conversion {
     }
 
     private func removeOldLog() throws {
-        // An earlier process may have replaced the identity without syncing its name.
-        try SnapshotFiles.syncDirectory(self.directory.path)
+        try SnapshotFiles.syncDirectory(self.directory.log)
         if let bytes = try SnapshotFiles.read(self.record, maximumSize: SnapshotInstallation.maximumRecordSize),
             // The installation reports a damaged record.
             var record = try? InstallationRecord(sealed: bytes)
@@ -126,7 +136,7 @@ struct Format1Conversion {
         }
         try SnapshotFiles.syncDirectory(self.directory.log)
         try self.step()
-        try SnapshotFiles.rename(self.converted, to: self.moving)
+        try SnapshotFiles.rename(self.replacing, to: self.moving)
     }
 
     private func moveNewLog() throws {

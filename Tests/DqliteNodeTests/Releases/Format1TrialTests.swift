@@ -89,6 +89,30 @@ struct Format1TrialTests {
         }
     }
 
+    /// If the old program runs after a crash, it writes its identity again.
+    @Test func conversionNeverStartsAgainFromPartOfTheOldLog() async throws {
+        try await RecordedCluster.with("0c15650", "snapshot") { cluster in
+            let path = cluster.directory(1)
+            let identity = try Data(contentsOf: URL(filePath: path + "/identity"))
+            let copies = try self.crashes(converting: path)
+            let whole = try self.content(path).entries.map(\.checksum)
+            var rejected = 0
+            for copy in copies {
+                try identity.write(to: URL(filePath: copy + "/identity"))
+                let before = try RecordedCluster.files(in: copy)
+                do {
+                    try self.convert(copy)
+                    #expect(try self.content(copy).entries.map(\.checksum) == whole)
+                } catch let error as DqliteNodeError {
+                    let isUnchanged = try RecordedCluster.files(in: copy) == before
+                    #expect(error.message.contains("an earlier version has run") && isUnchanged)
+                    rejected += 1
+                }
+            }
+            #expect(rejected > 0 && rejected < copies.count)
+        }
+    }
+
     @Test func nodesConvertEntriesAlike() async throws {
         try await RecordedCluster.with("0c15650", "cluster-killed") { cluster in
             let logs = try (1...4).map { (id: UInt64) in
