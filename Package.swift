@@ -363,8 +363,8 @@ let package = Package(
         .testTarget(
             name: "DqliteTests",
             dependencies: [
-                "Dqlite", "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteTesting", "TestSupport",
-                .product(name: "Logging", package: "swift-log"),
+                "Dqlite", "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol", "DqliteTesting", "DqliteWire",
+                "TestSupport", .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],

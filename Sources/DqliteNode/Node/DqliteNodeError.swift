@@ -2,11 +2,12 @@
 public struct DqliteNodeError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kind of an error.
     public struct Code: Hashable, Sendable, CustomStringConvertible {
-        private enum Kind: String {
+        enum Kind: String {
             case invalidConfiguration, address, dataDirectory, locked, identity, engine, stopped, cluster, backup
+            case configurationExists
         }
         private let kind: Kind
-        private init(_ kind: Kind) { self.kind = kind }
+        init(_ kind: Kind) { self.kind = kind }
 
         /// The configuration is invalid.
         public static let invalidConfiguration = Code(.invalidConfiguration)
