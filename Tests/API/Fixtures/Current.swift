@@ -1,0 +1,27 @@
+// The names of the first release must not take the place of current ones, and must not make them ambiguous.
+
+import Dqlite
+import DqliteProtocol
+import DqliteWire
+
+struct Title: DqliteEncodable {
+    func encode(into bindings: inout DqliteBindings) { bindings.append(.null) }
+}
+
+func current(server: DqliteServer, configuration: inout DqliteNodeConfiguration, error: DqliteError) {
+    configuration.id = 1
+    if let id = configuration.id, let host = server.address.host { _ = (id, host) }
+    _ = (configuration.id == 1, server.address.port == 9001, server.address.port ?? 0, server.address.host == "a")
+    _ = (server.role == .voter, server.role.rawValue, "\(server.address) \(server.role)", error.outcome)
+    _ = ([server].map(\.address), [server].map(\.role), ["a:1"].compactMap(DqliteAddress.init))
+    let _: DqliteRole? = server.role
+    _ = DqliteQuery(unsafeSQL: "SELECT 1", bindings: DqliteBindings())
+    _ = (RoundMark(round: 1), NodeIdentity(checksum: 0, nodeID: 1, address: "a:1"))
+}
+
+func transactions(client: DqliteClient, any: any DqliteQueryable, some: some DqliteQueryable) async throws {
+    try await client.withTransaction { try await $0.execute("DELETE FROM book") }
+    try await any.withTransaction(.deferred, options: .defaults) { _ in }
+    try await any.withTransaction(.deferred, retry: .never, options: .defaults, file: "", line: 1) { _ in }
+    try await some.withTransaction(.deferred, retry: .never, options: .defaults, file: "", line: 1) { _ in }
+}
