@@ -9,7 +9,9 @@ import Hummingbird
 
 @main struct Service {
     static func main() async throws {
-        let database = DqliteDatabase("bookmarks", configuration: .environment(), migrations: Migrations.all)
+        // An imported SQLite file already has the table of the first migration.
+        let migrations = Migrations.all.assumingApplied(through: "0001_create_bookmark")
+        let database = DqliteDatabase("bookmarks", configuration: .environment(), migrations: migrations)
         let port = ProcessInfo.processInfo.environment["PORT"].flatMap { Int($0) } ?? 8080
         var app = Application(
             router: routes(database), configuration: .init(address: .hostname("127.0.0.1", port: port)))
