@@ -116,6 +116,8 @@ struct Field {
     var isText = false
     /// Whether a field of a oneof has no value in Swift.
     var isUnit = false
+    /// Whether the field is newer than the release of its message.
+    var isAdded = false
     /// The option `native`, or `nil` if the field exists only in the protobuf encoding.
     var native: NativeField?
 

@@ -30,6 +30,7 @@ struct ModelBuilder {
         static let text = 50003
         static let unit = 50004
         static let critical = 50005
+        static let added = 50006
     }
 
     let root: String
@@ -148,6 +149,7 @@ struct ModelBuilder {
             self.fail(self.position(path + [8, 2], or: path), "repeated numbers are always packed; remove the option")
         }
         result.isText = field.flags[Option.text, default: 0] != 0
+        result.isAdded = field.flags[Option.added, default: 0] != 0
         result.isUnit = field.flags[Option.unit, default: 0] != 0
         if let bytes = field.options[Option.native] {
             result.native = self.nativeField(bytes, at: result.nativePosition)

@@ -78,7 +78,9 @@ extension SwiftGenerator {
             var names: [String] = []
             for field in message.storedFields {
                 writer.documentation(field.comment)
-                writer.line("public var \(Naming.declared(field.swiftName)): \(field.swiftType)")
+                let property = "public var \(Naming.declared(field.swiftName)): \(field.swiftType)"
+                writer.line(field.isAdded ? "\(property) = \(self.defaultValue(of: field))" : property)
+                if field.isAdded { continue }
                 let label = Naming.parameter(field.swiftName)
                 parameters.append("\(label): \(field.swiftType) = \(self.defaultValue(of: field))")
                 names.append(field.swiftName)

@@ -2423,7 +2423,7 @@ const ProtobufCMessageDescriptor dqlite__delete_database_request__descriptor =
   (ProtobufCMessageInit) dqlite__delete_database_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[1] =
+static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[2] =
 {
   {
     "format",
@@ -2437,14 +2437,27 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "raise_version",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ClusterRequest, raise_version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__cluster_request__field_indices_by_name[] = {
   0,   /* field[0] = format */
+  1,   /* field[1] = raise_version */
 };
 static const ProtobufCIntRange dqlite__cluster_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 1 }
+  { 0, 2 }
 };
 const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
 {
@@ -2454,7 +2467,7 @@ const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
   "Dqlite__ClusterRequest",
   "dqlite",
   sizeof(Dqlite__ClusterRequest),
-  1,
+  2,
   dqlite__cluster_request__field_descriptors,
   dqlite__cluster_request__field_indices_by_name,
   1,  dqlite__cluster_request__number_ranges,
@@ -2843,7 +2856,7 @@ const ProtobufCMessageDescriptor dqlite__server__descriptor =
   (ProtobufCMessageInit) dqlite__server__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[1] =
+static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[2] =
 {
   {
     "servers",
@@ -2857,14 +2870,27 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "version",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ServersResponse, version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__servers_response__field_indices_by_name[] = {
   0,   /* field[0] = servers */
+  1,   /* field[1] = version */
 };
 static const ProtobufCIntRange dqlite__servers_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 1 }
+  { 0, 2 }
 };
 const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
 {
@@ -2874,7 +2900,7 @@ const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
   "Dqlite__ServersResponse",
   "dqlite",
   sizeof(Dqlite__ServersResponse),
-  1,
+  2,
   dqlite__servers_response__field_descriptors,
   dqlite__servers_response__field_indices_by_name,
   1,  dqlite__servers_response__number_ranges,

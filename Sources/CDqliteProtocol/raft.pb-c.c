@@ -1042,6 +1042,51 @@ void   dqlite__cluster_configuration__free_unpacked
   assert(message->base.descriptor == &dqlite__cluster_configuration__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__versioned_configuration__init
+                     (Dqlite__VersionedConfiguration         *message)
+{
+  static const Dqlite__VersionedConfiguration init_value = DQLITE__VERSIONED_CONFIGURATION__INIT;
+  *message = init_value;
+}
+size_t dqlite__versioned_configuration__get_packed_size
+                     (const Dqlite__VersionedConfiguration *message)
+{
+  assert(message->base.descriptor == &dqlite__versioned_configuration__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__versioned_configuration__pack
+                     (const Dqlite__VersionedConfiguration *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__versioned_configuration__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__versioned_configuration__pack_to_buffer
+                     (const Dqlite__VersionedConfiguration *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__versioned_configuration__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__VersionedConfiguration *
+       dqlite__versioned_configuration__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__VersionedConfiguration *)
+     protobuf_c_message_unpack (&dqlite__versioned_configuration__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__versioned_configuration__free_unpacked
+                     (Dqlite__VersionedConfiguration *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__versioned_configuration__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__raft_server__init
                      (Dqlite__RaftServer         *message)
 {
@@ -1785,7 +1830,7 @@ const ProtobufCMessageDescriptor dqlite__read_index_result__descriptor =
   (ProtobufCMessageInit) dqlite__read_index_result__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__peer_hello__field_descriptors[8] =
+static const ProtobufCFieldDescriptor dqlite__peer_hello__field_descriptors[10] =
 {
   {
     "server_id",
@@ -1883,21 +1928,47 @@ static const ProtobufCFieldDescriptor dqlite__peer_hello__field_descriptors[8] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "newest_version",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__PeerHello, newest_version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_version",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__PeerHello, cluster_version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__peer_hello__field_indices_by_name[] = {
   7,   /* field[7] = address */
   2,   /* field[2] = cluster_created */
   3,   /* field[3] = cluster_number */
+  9,   /* field[9] = cluster_version */
   4,   /* field[4] = directory_id */
   1,   /* field[1] = expected_id */
   5,   /* field[5] = list_checksum */
+  8,   /* field[8] = newest_version */
   6,   /* field[6] = nonce */
   0,   /* field[0] = server_id */
 };
 static const ProtobufCIntRange dqlite__peer_hello__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 8 }
+  { 0, 10 }
 };
 const ProtobufCMessageDescriptor dqlite__peer_hello__descriptor =
 {
@@ -1907,7 +1978,7 @@ const ProtobufCMessageDescriptor dqlite__peer_hello__descriptor =
   "Dqlite__PeerHello",
   "dqlite",
   sizeof(Dqlite__PeerHello),
-  8,
+  10,
   dqlite__peer_hello__field_descriptors,
   dqlite__peer_hello__field_indices_by_name,
   1,  dqlite__peer_hello__number_ranges,
@@ -2550,6 +2621,83 @@ const ProtobufCMessageDescriptor dqlite__cluster_configuration__descriptor =
   dqlite__cluster_configuration__field_indices_by_name,
   1,  dqlite__cluster_configuration__number_ranges,
   (ProtobufCMessageInit) dqlite__cluster_configuration__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__versioned_configuration__field_descriptors[4] =
+{
+  {
+    "version",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VersionedConfiguration, version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_created",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VersionedConfiguration, cluster_created),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_number",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VersionedConfiguration, cluster_number),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "members",
+    4,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__VersionedConfiguration, n_members),
+    offsetof(Dqlite__VersionedConfiguration, members),
+    &dqlite__cluster_member__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__versioned_configuration__field_indices_by_name[] = {
+  1,   /* field[1] = cluster_created */
+  2,   /* field[2] = cluster_number */
+  3,   /* field[3] = members */
+  0,   /* field[0] = version */
+};
+static const ProtobufCIntRange dqlite__versioned_configuration__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 4 }
+};
+const ProtobufCMessageDescriptor dqlite__versioned_configuration__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.VersionedConfiguration",
+  "VersionedConfiguration",
+  "Dqlite__VersionedConfiguration",
+  "dqlite",
+  sizeof(Dqlite__VersionedConfiguration),
+  4,
+  dqlite__versioned_configuration__field_descriptors,
+  dqlite__versioned_configuration__field_indices_by_name,
+  1,  dqlite__versioned_configuration__number_ranges,
+  (ProtobufCMessageInit) dqlite__versioned_configuration__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__raft_server__field_descriptors[3] =

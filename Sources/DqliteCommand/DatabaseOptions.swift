@@ -5,19 +5,31 @@ import Logging
 
 /// The options of commands that use a database of a running cluster.
 struct DatabaseOptions: ParsableArguments {
-    @Option(help: "Addresses of one or more nodes of the cluster, as HOST:PORT[,HOST:PORT…].")
-    var members: [Addresses]
+    @OptionGroup var cluster: ClusterOptions
 
     @Argument(help: "The name of the database.")
     var name: String
 
     /// Opens a session with the leader for the duration of `body`.
+    func withConnection<Value: Sendable>(_ body: (DqliteConnection) async throws -> Value) async throws -> Value {
+        try await self.cluster.withConnection(to: self.name, body)
+    }
+}
+
+/// The options of commands that contact a running cluster.
+struct ClusterOptions: ParsableArguments {
+    @Option(help: "Addresses of one or more nodes of the cluster, as HOST:PORT[,HOST:PORT…].")
+    var members: [Addresses]
+
+    /// Opens a session with the leader for the duration of `body`. Only a write creates the database.
     ///
     /// - Throws: ``DatabaseFailure`` instead of `DqliteError`, so that the program prints the node's message.
-    func withConnection<Value: Sendable>(_ body: (DqliteConnection) async throws -> Value) async throws -> Value {
+    func withConnection<Value: Sendable>(
+        to database: String = "main", _ body: (DqliteConnection) async throws -> Value
+    ) async throws -> Value {
         var logger = Logger(label: "dqlite") { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = .notice
-        let configuration = DqliteClientConfiguration(seeds: self.members.flatMap(\.list), database: self.name)
+        let configuration = DqliteClientConfiguration(seeds: self.members.flatMap(\.list), database: database)
         do {
             return try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
                 try await client.withConnection { try await body($0) }

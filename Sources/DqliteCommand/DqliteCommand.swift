@@ -1,12 +1,19 @@
 import ArgumentParser
+import CSQLite
+import DqliteNode
 
 /// The command-line tool `dqlite`.
 @main
 struct DqliteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dqlite", abstract: "SQLite, replicated with Raft.",
+        version: """
+            dqlite \(DqliteNode.programVersion)
+            formats \(DqliteNode.formats.lowerBound) to \(DqliteNode.formats.upperBound)
+            SQLite \(String(cString: sqlite3_libversion()))
+            """,
         subcommands: [
             NodeCommand.self, SQLCommand.self, BackupCommand.self, ImportCommand.self, InspectCommand.self,
-            RecoverCommand.self, QueriesCommand.self,
+            RecoverCommand.self, UpgradeCommand.self, QueriesCommand.self,
         ])
 }

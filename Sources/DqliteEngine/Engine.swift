@@ -159,7 +159,10 @@ public final class Engine: Sendable {
         do {
             frames = try FramesView(command)
         } catch {
-            throw EngineError(code: FailureCode.corrupt, message: "entry \(index) cannot be read: \(error)")
+            // The entry has matched its checksum, so it is not damaged.
+            throw EngineError(
+                code: FailureCode.unsupportedFormat,
+                message: "entry \(index) was written by a newer version, and cannot be read: \(error)")
         }
         let name = try DatabaseName(entry: frames.database, at: index).file
         let database = try self.state.withLock { state throws(EngineError) in

@@ -15,6 +15,8 @@ public enum LogError: Error, Hashable, Sendable, CustomStringConvertible {
     case failed(LogFileError)
     /// A file contains invalid data that a torn write cannot explain. The log has not changed any file.
     case damaged(file: String, offset: Int, reason: String)
+    /// A file has a format or a kind of record that this program does not know. The log has not changed any file.
+    case newer(file: String)
     /// The log does not contain this entry. It was removed, or it has not been appended yet.
     case notInLog(LogIndex)
     /// The log is closed.
@@ -28,6 +30,7 @@ public enum LogError: Error, Hashable, Sendable, CustomStringConvertible {
         case .batchTooLarge(let size, let limit): "a batch of \(size) bytes exceeds the limit of \(limit) bytes"
         case .failed(let error): "the log has failed: \(error)"
         case .damaged(let file, let offset, let reason): "\(file) is damaged at byte \(offset): \(reason)"
+        case .newer(let file): "\(file) was written by a newer version"
         case .notInLog(let index): "the log does not contain entry \(index)"
         case .closed: "the log is closed"
         }

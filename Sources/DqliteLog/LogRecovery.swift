@@ -165,6 +165,7 @@ struct LogRecovery {
             }
             let file = try self.fileSystem.open(name)
             let bytes = try file.bytes(0..<min(Segment.headerSize, file.size))
+            if FileFormat.newer(in: bytes) != nil { throw LogError.newer(file: name) }
             guard let header = bytes.withUnsafeBytes({ SegmentHeader(sealed: $0) }) else {
                 throw LogError.damaged(file: name, offset: 0, reason: "the header does not match its checksum")
             }
@@ -205,6 +206,7 @@ struct LogRecovery {
                     break
                 }
                 cursor = ahead
+                if record.header.type.rawValue > RecordType.configuration.rawValue { throw LogError.newer(file: name) }
                 guard try self.apply(record, segment: header.sequence, offset: offset) else {
                     throw LogError.damaged(
                         file: name, offset: offset, reason: "the record is invalid or does not continue the log")

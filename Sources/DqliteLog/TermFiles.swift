@@ -16,17 +16,30 @@ struct TermFiles: Sendable {
     private var files: [String: any LogFile] = [:]
 
     /// Reads the existing files.
-    init(fileSystem: any LogFileSystem, existing: Set<String>) throws(LogFileError) {
+    init(fileSystem: any LogFileSystem, existing: Set<String>) throws {
+        var suspects: [String] = []
         for name in Self.names where existing.contains(name) {
             let file = try fileSystem.open(name)
+            let bytes = try file.bytes(0..<min(file.size, Self.size))
+            if FileFormat.newer(in: bytes) != nil {
+                // If only the number of the format has changed, the file may be damaged, and the other one repairs it.
+                guard Self.differsOnlyInFormat(bytes) else { throw LogError.newer(file: name) }
+                suspects.append(name)
+            }
             guard file.size == Self.size else { continue }
-            let bytes = try file.bytes(0..<Self.size)
             guard let found = bytes.withUnsafeBytes({ TermAndVote(sealed: $0) }) else { continue }
             self.files[name] = file
             guard found.version > self.version else { continue }
             self.version = found.version
             self.state = HardState(term: Term(found.term), vote: found.votedFor == 0 ? nil : NodeID(found.votedFor))
         }
+        if let name = suspects.first, !self.hasValidFile { throw LogError.newer(file: name) }
+    }
+
+    private static func differsOnlyInFormat(_ bytes: [UInt8]) -> Bool {
+        var known = bytes
+        known.replaceSubrange(8..<12, with: [1, 0, 0, 0])
+        return known.withUnsafeBytes { TermAndVote(sealed: $0) } != nil
     }
 
     /// Whether at least one file is valid.

@@ -3,8 +3,10 @@ extension Configuration {
     public enum DecodingError: Error, Hashable, Sendable {
         /// The bytes end too early.
         case truncated
-        /// The first byte is not 2.
+        /// The first byte is less than 2.
         case unknownFormat(UInt8)
+        /// The cluster has a version that this program does not support.
+        case newerVersion(ClusterVersion)
         /// The role of a server is not 0, 1, or 2.
         case unknownRole(UInt8)
         /// A flag is not 0 or 1.
@@ -15,15 +17,13 @@ extension Configuration {
         case invalidID(NodeID)
     }
 
-    private static let format: UInt8 = 2
-
     /// Returns the data of a configuration entry.
     ///
-    /// It consists of the format (2), the time and the number of the cluster ID, the number of servers, and for each
+    /// It consists of the version, the time and the number of the cluster ID, the number of servers, and for each
     /// server its ID, its null-terminated address, its role, its directory, and whether it is waiting to become a voter
     /// again. Fields are not aligned. Zeros pad the data to a multiple of 8 bytes.
     public func encoded() -> [UInt8] {
-        var bytes: [UInt8] = [Self.format]
+        var bytes: [UInt8] = [self.version.rawValue]
         Self.append(self.cluster?.created ?? 0, to: &bytes)
         Self.append(self.cluster?.number ?? 0, to: &bytes)
         Self.append(UInt64(self.servers.count), to: &bytes)
@@ -43,7 +43,9 @@ extension Configuration {
     public init(decoding bytes: some Collection<UInt8>) throws(DecodingError) {
         var rest = bytes[...]
         guard let format = rest.popFirst() else { throw .truncated }
-        guard format == Self.format else { throw .unknownFormat(format) }
+        let version = ClusterVersion(rawValue: format)
+        guard version >= .oldest else { throw .unknownFormat(format) }
+        guard version <= .newest else { throw .newerVersion(version) }
         let cluster = ClusterID(created: try Self.popWord(from: &rest), number: try Self.popWord(from: &rest))
         let count = try Self.popWord(from: &rest)
         // A server takes at least 19 bytes. Check the count before allocating memory for the servers.
@@ -67,7 +69,7 @@ extension Configuration {
             server.awaitsVote = flag == 1
             servers.append(server)
         }
-        self.init(cluster: cluster.number == 0 ? nil : cluster, servers: servers)
+        self.init(cluster: cluster.number == 0 ? nil : cluster, servers: servers, version: version)
     }
 
     private static func append(_ word: UInt64, to bytes: inout [UInt8]) {

@@ -41,8 +41,11 @@ public struct Configuration: Hashable, Sendable {
     public var cluster: ClusterID?
     /// The members, in the order in which they joined.
     public var servers: [Server]
+    /// The newest format that the members may use.
+    public var version: ClusterVersion
 
-    public init(cluster: ClusterID? = nil, servers: [Server] = []) {
+    public init(cluster: ClusterID? = nil, servers: [Server] = [], version: ClusterVersion = .oldest) {
+        self.version = version
         self.cluster = cluster
         self.servers = servers
     }

@@ -1,4 +1,4 @@
-/// A change to one member of the cluster.
+/// A change to one member of the cluster, or to its version.
 public enum ConfigurationChange: Hashable, Sendable {
     /// Adds a member as a spare.
     case add(NodeID, address: String)
@@ -7,6 +7,8 @@ public enum ConfigurationChange: Hashable, Sendable {
     /// Changes the role of a member. A future voter must catch up with the log first.
     case assign(NodeID, Configuration.Role)
     case remove(NodeID)
+    /// Raises the version, unless the cluster has other members than those that are known to support it.
+    case raise(ClusterVersion, supportedBy: Set<NodeID>)
 }
 
 /// Configuration changes, one member at a time (thesis 4.1 to 4.3).
@@ -147,6 +149,9 @@ extension Configuration {
         case .remove(let id):
             guard self[id] != nil else { throw .unknownServer(id) }
             changed.servers.removeAll { $0.id == id }
+        case .raise(let version, let supporters):
+            guard self.servers.allSatisfy({ supporters.contains($0.id) }) else { throw .changeInProgress }
+            changed.version = max(self.version, version)
         }
         guard !changed.voters.isEmpty else { throw .noVoterLeft }
         return changed

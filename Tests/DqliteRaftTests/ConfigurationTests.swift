@@ -1,6 +1,7 @@
-import DqliteRaft
 import TestSupport
 import Testing
+
+@testable import DqliteRaft
 
 /// The encoding of configuration entries.
 @Suite struct ConfigurationTests {
@@ -37,6 +38,18 @@ import Testing
                 _ = try? Configuration(decoding: changed)
             }
         }
+    }
+
+    @Test func versionRisesOnlyIfAllMembersWereAsked() throws {
+        let servers = [
+            Configuration.Server(id: NodeID(1), address: "a:1", role: .voter),
+            Configuration.Server(id: NodeID(2), address: "b:1", role: .spare),
+        ]
+        let old = Configuration(servers: servers)
+        #expect(throws: RaftError.changeInProgress) { try old.applying(.raise(.newest, supportedBy: [NodeID(1)])) }
+        let raised = try old.applying(.raise(.newest, supportedBy: [NodeID(1), NodeID(2)]))
+        #expect(old.encoded()[0] == 2 && raised.encoded()[0] == 3)
+        #expect(try Configuration(decoding: raised.applying(.remove(NodeID(2))).encoded()).version == .newest)
     }
 
     @Test func errorsDescribeTheProblem() {

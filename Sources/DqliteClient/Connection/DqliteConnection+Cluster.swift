@@ -53,6 +53,21 @@ extension DqliteConnection {
         _ = try await self.ask(TransferRequest(serverID: id ?? 0), options, file, line)
     }
 
+    /// Lets the cluster use the newest formats that the leader supports. Afterwards, no node can be rolled back to an
+    /// older program. This requires the protobuf encoding and a connection to the leader. See `docs/upgrading.md`.
+    ///
+    /// - Returns: The version of the cluster, or `nil` if the leader is too old to raise it.
+    /// - Throws: An error that names the members that are older than the leader or do not respond.
+    @discardableResult
+    public func raiseClusterVersion(
+        options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) -> Int? {
+        var request = ClusterRequest(format: 1)
+        request.raiseVersion = true
+        let version = try await self.ask(request, options, file, line).version
+        return version == 0 ? nil : Int(clamping: version)
+    }
+
     /// Returns the node's description of itself.
     public func describe(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line

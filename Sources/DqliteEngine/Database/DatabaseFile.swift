@@ -1,6 +1,6 @@
 internal import CReplicaPager
 internal import DqliteProtocol
-package import DqliteRaft
+internal import DqliteRaft
 
 #if canImport(Glibc)
     internal import Glibc
@@ -53,18 +53,5 @@ package struct DatabaseFile: Sendable {
 
     private func damage(_ text: String) -> EngineError {
         EngineError(code: FailureCode.corrupt, message: "the file \(self.path) \(text)")
-    }
-}
-
-extension Entry {
-    /// The database that this entry changes, and whether it is empty afterwards, as after its deletion. `nil` if the
-    /// entry changes no database.
-    package var change: (database: DatabaseKey, leavesBlank: Bool)? {
-        guard self.kind == .command else { return nil }
-        return self.data.withUnsafeBytes { bytes in
-            guard let frames = try? FramesView(bytes) else { return nil }
-            let header = frames.pages.first { $0.number == 1 }?.bytes.assumingMemoryBound(to: UInt8.self)
-            return (DatabaseKey(frames.database), header.map(rp_header_is_blank) ?? false)
-        }
     }
 }

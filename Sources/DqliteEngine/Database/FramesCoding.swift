@@ -1,5 +1,6 @@
 internal import CReplicaPager
 internal import DqliteProtocol
+package import DqliteRaft
 internal import DqliteWire
 
 extension FramesCommand {
@@ -36,8 +37,10 @@ struct FramesView {
         // The first word contains format 1 and command type 2.
         guard try reader.word() & 0xffff == 0x0201 else { throw reader.error(.invalidValue) }
         self.database = try reader.text()
-        // Skip the transaction number, the truncation, and the commit flag, which always have the same values.
-        try reader.skip(16)
+        // Skip the transaction number and the truncation, which are always zero.
+        try reader.skip(12)
+        // The pages of an incomplete transaction must not be applied.
+        guard try reader.half() & 0xff != 0 else { throw reader.error(.invalidValue) }
         let count = Int(try reader.half())
         let pageSize = Int(try reader.short())
         try reader.skip(2)
@@ -55,5 +58,24 @@ struct FramesView {
             pages.append(rp_page_image(number: number, bytes: images.baseAddress! + position * pageSize))
         }
         self.pages = pages
+    }
+}
+
+extension Entry {
+    /// Whether this version knows how to apply the entry.
+    package var isApplicable: Bool {
+        guard self.kind == .command else { return true }
+        return self.change.map { (try? DatabaseName.checkFile($0.database.name)) != nil } ?? false
+    }
+
+    /// The database that this entry changes, and whether it is empty afterwards, as after its deletion. `nil` if the
+    /// entry changes no database, or if this version cannot read it.
+    package var change: (database: DatabaseKey, leavesBlank: Bool)? {
+        guard self.kind == .command else { return nil }
+        return self.data.withUnsafeBytes { bytes in
+            guard let frames = try? FramesView(bytes) else { return nil }
+            let header = frames.pages.first { $0.number == 1 }?.bytes.assumingMemoryBound(to: UInt8.self)
+            return (DatabaseKey(frames.database), header.map(rp_header_is_blank) ?? false)
+        }
     }
 }

@@ -28,10 +28,14 @@ extension NodeState {
             guard cluster.format <= ServersResponse.highestRevision else {
                 return .now(EngineError.malformed("unrecognized cluster format \(cluster.format)").response)
             }
-            let servers = self.cluster.view.configuration.servers.map { server in
-                Server(serverID: server.id.rawValue, address: self.address(of: server), role: server.role.serverRole)
+            guard cluster.raiseVersion else { return .now(.servers(self.servers)) }
+            return .later { respond in
+                self.raiseVersion { result in
+                    var servers = self.servers
+                    servers.version = UInt64(self.cluster.view.configuration.version.rawValue)
+                    respond(result.map { .servers(servers) }.response)
+                }
             }
-            return .now(.servers(ServersResponse(servers: servers)))
         case .describe(let describe):
             guard describe.format == 0 else {
                 return .now(EngineError.rejected(FailureCode.unsupportedFormat, "bad format version").response)
@@ -68,6 +72,13 @@ extension NodeState {
         // clients to it.
         if view.leader == NodeID(self.id), !self.cluster.isServing { return nil }
         return view.leaderServer
+    }
+
+    private var servers: ServersResponse {
+        ServersResponse(
+            servers: self.cluster.view.configuration.servers.map { server in
+                Server(serverID: server.id.rawValue, address: self.address(of: server), role: server.role.serverRole)
+            })
     }
 
     /// Returns the address to give to clients. After an import or a move, the configuration has an old address for this

@@ -6,6 +6,9 @@ import Synchronization
 
 /// The state that all connections of a node share.
 final class NodeState: Sendable {
+    /// Raises the version of the cluster, and calls the closure on any thread.
+    typealias RaiseVersion = @Sendable (@escaping @Sendable (Result<Void, EngineError>) -> Void) -> Void
+
     let id: UInt64
     /// The address at which clients and other nodes reach this node.
     let address: String
@@ -13,6 +16,7 @@ final class NodeState: Sendable {
     let cluster: any Cluster
     /// The receiver of streams from other nodes, or `nil` if this node rejects them.
     let peers: (any PeerReceiver)?
+    let raiseVersion: RaiseVersion
     let limits: DqliteNodeConfiguration.Limits
     let timeouts: DqliteNodeConfiguration.Timeouts
     let storage: any Storage
@@ -25,13 +29,15 @@ final class NodeState: Sendable {
     init(
         id: UInt64, address: String, failureDomain: UInt64, limits: DqliteNodeConfiguration.Limits,
         timeouts: DqliteNodeConfiguration.Timeouts, storage: any Storage, cluster: any Cluster,
-        peers: (any PeerReceiver)? = nil, metrics: NodeMetrics, logger: Logger
+        peers: (any PeerReceiver)? = nil, raiseVersion: @escaping RaiseVersion = { $0(.failure(.notLeader)) },
+        metrics: NodeMetrics, logger: Logger
     ) {
         self.id = id
         self.address = address
         self.failureDomain = failureDomain
         self.cluster = cluster
         self.peers = peers
+        self.raiseVersion = raiseVersion
         self.limits = limits
         self.dumps = DumpPermits(count: limits.dumps)
         self.requestMemory = RequestMemory(limit: limits.requestBytes)

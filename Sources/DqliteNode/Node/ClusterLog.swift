@@ -32,6 +32,11 @@ final class ClusterLog: Sendable {
     }
 
     private func logChanges(from old: Configuration, to new: Configuration) {
+        if new.version > old.version {
+            self.logger.notice(
+                "The cluster has a newer version; older programs can no longer be members",
+                metadata: ["dqlite.version": "\(new.version)"])
+        }
         for server in old.servers where new[server.id] == nil {
             self.logger.notice("A member has left the cluster", metadata: Self.metadata(server))
         }

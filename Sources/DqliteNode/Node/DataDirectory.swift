@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteLog
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire
@@ -98,6 +99,9 @@ final class DataDirectory: Sendable {
             throw DqliteNodeError(.dataDirectory, "cannot read \(self.identityPath): \(lastSystemError())")
         }
         bytes.removeSubrange(count...)
+        if FileFormat.newer(in: bytes) != nil {
+            throw .newer(.dataDirectory, "\(self.identityPath) was written by a newer version")
+        }
         return bytes
     }
 

@@ -46,7 +46,9 @@ package struct DirectoryReport: Sendable {
             self.lastIndex = log.lastIndex
             self.lastTerm = log.lastTerm
             self.neededIndex = log.checkpoints.neededIndex
-            self.configuration = try log.configurations.last.map { try Format1.configuration($0.data) }
+            self.configuration = try log.configurations.last.map { stored in
+                try (try? Format1.configuration(stored.data)) ?? stored.decoded()
+            }
         }
         if let snapshot = try SnapshotInstallation.unfinished(in: directory), snapshot.metadata.index > self.lastIndex {
             // The node replaces its log with the snapshot when it starts.
@@ -74,6 +76,7 @@ extension DirectoryReport: CustomStringConvertible {
             "term:        \(self.term)",
             "last entry:  index \(self.lastIndex), term \(self.lastTerm)",
         ]
+        if let version = self.configuration?.version { lines.append("version:     \(version)") }
         if self.neededIndex > self.lastIndex {
             lines.append(
                 "incomplete:  the databases need the entries up to index \(self.neededIndex), so this node cannot be "

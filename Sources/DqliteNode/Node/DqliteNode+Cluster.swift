@@ -20,6 +20,8 @@ extension DqliteNode {
         public var durableIndex: UInt64
         /// The members of the cluster, as far as this node knows them.
         public var servers: [DqliteServer]
+        /// The version of the cluster: the newest format that its members may use. See `docs/upgrading.md`.
+        public var version: Int
     }
 
     /// The current status, or `nil` if the node is not running.
@@ -34,7 +36,7 @@ extension DqliteNode {
                 DqliteAddress(server.address).map {
                     DqliteServer(id: server.id.rawValue, address: $0, role: .init(server.role))
                 }
-            })
+            }, version: Int(view.configuration.version.rawValue))
     }
 
     /// The leadership of the cluster, as far as the node knows it.

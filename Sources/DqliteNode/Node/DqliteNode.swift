@@ -114,6 +114,7 @@ public final class DqliteNode: Service {
                 id: id, address: advertised, failureDomain: self.configuration.failureDomain,
                 limits: self.configuration.limits, timeouts: self.configuration.timeouts,
                 storage: EngineStorage(slot: member.engines), cluster: member.driver, peers: member,
+                raiseVersion: { member.raiseVersion(completion: $0) },
                 metrics: metrics, logger: self.logger)
             self.clients.withLock { $0 = clients }
             listener.serve(clients, on: channel)
@@ -164,6 +165,7 @@ public final class DqliteNode: Service {
             }
             group.addTask { try? await member.keepAddresses(seeds: seeds) }
             group.addTask { try? await member.shortenPromise() }
+            group.addTask { try? await member.raiseVersionWhenDue() }
             await Self.shutdownOrCancellation(or: failure)
             group.cancelAll()
         }
@@ -299,6 +301,7 @@ public final class DqliteNode: Service {
                 var configuration = configuration
                 if forms { configuration.start = .wait }
                 node.directory = DirectoryID(rawValue: identity.directoryID)
+                node.version = configuration.newestVersion
                 let member = try Member(
                     configuration: configuration, node: node, promise: promise, directory: directory, logger: logger
                 ) {

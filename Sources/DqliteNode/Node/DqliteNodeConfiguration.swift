@@ -76,6 +76,8 @@ public struct DqliteNodeConfiguration: Sendable {
 
     /// How the node finds members by their names.
     var discovery = Discovery.Settings()
+    /// The newest version that the node supports. Tests lower it to imitate an older program.
+    var newestVersion = ClusterVersion.newest
     var clusterSecret: ClusterSecret?
     /// The flags and variables from which this configuration was read, by the name of their setting.
     var spellings: [String: Spelling] = [:]
@@ -124,6 +126,9 @@ public struct DqliteNodeConfiguration: Sendable {
         /// Whether a leader serves reads from its own data while its lease lasts, instead of confirming its leadership
         /// for each read. This requires that the speeds of the members' clocks differ by less than 10%.
         public var leases = true
+        /// How long all members must have supported a newer version before the cluster uses it. Until then, nodes can
+        /// be rolled back. See `docs/upgrading.md`.
+        public var upgradeDelay = Duration.seconds(24 * 3600)
 
         /// Creates the default settings.
         public init() {}

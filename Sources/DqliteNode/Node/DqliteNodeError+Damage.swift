@@ -13,6 +13,12 @@ extension DqliteNodeError {
                 + "docs/operations.md")
     }
 
+    /// Returns the error for data that a newer version has written. It must not sound like damage, because operators
+    /// replace damaged directories.
+    static func newer(_ code: Code, _ problem: String) -> DqliteNodeError {
+        DqliteNodeError(code, "\(problem); keep the data directory, and run the newer version of the program")
+    }
+
     /// Wraps an error of the log, the engine, or a snapshot, and adds advice if it reports damage.
     init(_ code: Code, _ context: String, _ error: any Error) {
         switch error {
@@ -20,6 +26,8 @@ extension DqliteNodeError {
         case let error as EngineError where error.code == FailureCode.corrupt:
             self = .damage(code, "\(context): \(error.message)")
         case let error as EngineError: self.init(code, "\(context): \(error.message)")
+        case LogError.newer: self = .newer(code, "\(context): \(error)")
+        case let error as SnapshotError where error.code == .newer: self = .newer(code, "\(context): \(error)")
         case LogError.damaged: self = .damage(code, "\(context): \(error)")
         case let error as SnapshotError where error.code == .damaged: self = .damage(code, "\(context): \(error)")
         default: self.init(code, "\(context): \(error)")

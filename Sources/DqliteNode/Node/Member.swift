@@ -74,7 +74,7 @@ final class Member: Sendable {
             if configuration.bootstraps(as: node.id), log.isPristine {
                 let server = Configuration.Server(
                     id: self.id, address: node.address, role: .voter, directory: node.directory)
-                try log.bootstrap(Configuration(cluster: .new(), servers: [server]))
+                try log.bootstrap(Configuration(cluster: .new(), servers: [server], version: node.version))
             }
             var start = try log.start
             start.directory = node.directory
@@ -172,7 +172,9 @@ extension Member: PeerReceiver {
 
     func received(_ message: PeerMessage, from node: NodeID) {
         switch message {
-        case .raft(let message): self.driver.append(.message(message, from: node))
+        case .raft(let message):
+            guard self.supports(message, from: node) else { return }
+            self.driver.append(.message(message, from: node))
         case .readIndex(.request(let context)):
             self.driver.append(
                 .read { [transport] index in transport.send(.result(context: context, index: index), to: node) })
@@ -208,15 +210,20 @@ extension Log {
             let status = self.status
             let intent = status.checkpoints.values.map(\.intent).max() ?? .zero
             let applied = min(max(intent, status.firstIndex.previous), status.lastIndex)
-            let configurations = try status.configurations.map { stored in
-                do {
-                    return (index: stored.index, configuration: try Configuration(decoding: stored.data))
-                } catch {
-                    throw DqliteNodeError.damage(
-                        .engine, "the cluster configuration in entry \(stored.index) of the log is damaged: \(error)")
-                }
-            }
+            let configurations = try status.configurations.map { (index: $0.index, configuration: try $0.decoded()) }
             return Raft.Start(hardState: self.hardState, applied: applied, configurations: configurations)
+        }
+    }
+}
+
+extension StoredConfiguration {
+    func decoded() throws(DqliteNodeError) -> Configuration {
+        do {
+            return try Configuration(decoding: self.data)
+        } catch .newerVersion(let version) {
+            throw .newer(.engine, "the log was written by a newer version: its cluster has version \(version)")
+        } catch {
+            throw .damage(.engine, "the cluster configuration in entry \(self.index) of the log is damaged: \(error)")
         }
     }
 }
@@ -272,12 +279,16 @@ extension Member {
     ///
     /// - Returns: The greeting of the other node.
     func introduce(to address: String) async throws -> PeerHello {
-        let dial = self.configuration.dial ?? dialByTCP
-        let other = try await dial(address, self.configuration.eventLoops.next()).flatMap { [greeter] channel in
-            greeter.introduce(to: channel).always { _ in channel.close(promise: nil) }
-        }.get()
+        let other = try await self.greeting(at: address, on: self.configuration.eventLoops.next()).get()
         self.connected(other)
         return other
+    }
+
+    /// Returns the greeting of the node at an address.
+    func greeting(at address: String, on eventLoop: any EventLoop) -> EventLoopFuture<PeerHello> {
+        (self.configuration.dial ?? dialByTCP)(address, eventLoop).flatMap { [greeter] channel in
+            greeter.introduce(to: channel).always { _ in channel.close(promise: nil) }
+        }
     }
 
     /// Keeps the members' addresses in the cluster's configuration up to date. Runs until the task is canceled.

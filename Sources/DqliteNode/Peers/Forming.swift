@@ -29,6 +29,7 @@ struct Forming: Sendable {
             own.address = self.member.address
             own.cluster = self.member.greeter.configuredCluster
             own.directoryID = self.member.greeter.node.directory.rawValue
+            own.newestVersion = UInt64(self.member.greeter.node.version.rawValue)
             own.listChecksum = founders.checksum
             let reason: String
             switch founders.nextStep(own: own, responses: responses) {

@@ -115,6 +115,6 @@ struct Founders: Sendable {
                             id: NodeID(node.serverID), address: founder.address, role: founder.role,
                             directory: DirectoryID(rawValue: node.directoryID))
                     }
-                }))
+                }, version: nodes.values.map(\.supported).min() ?? .oldest))
     }
 }

@@ -21,6 +21,8 @@ package final class Greeter: Sendable {
         var needsSecret = false
         /// The checksum of the node's first list of members, or zero if it has none: see ``Founders``.
         var listChecksum: UInt64 = 0
+        /// The newest version that the node supports.
+        var version = ClusterVersion.newest
 
         package init(
             id: UInt64, address: String, directory: DirectoryID, secret: [UInt8]? = nil, needsSecret: Bool = false,
@@ -42,6 +44,8 @@ package final class Greeter: Sendable {
         var isConfigured = false
         /// Whether this node is the only member of its cluster.
         var isAlone = false
+        /// The version in the newest configuration.
+        var version = ClusterVersion.oldest
         /// The checksum of the node's current list of members, or zero if it has none.
         var listChecksum: UInt64
         /// When the last error about each address was logged.
@@ -91,6 +95,7 @@ package final class Greeter: Sendable {
         self.state.withLock { state in
             if state.cluster == nil { state.cluster = cluster }
             state.isConfigured = true
+            state.version = configuration.version
             state.isAlone = configuration.servers.map(\.id.rawValue) == [self.node.id]
         }
     }
@@ -123,6 +128,8 @@ package final class Greeter: Sendable {
         hello.listChecksum = self.state.withLock { $0.listChecksum }
         hello.nonce = (0..<Greeting.nonceSize).map { _ in UInt8.random(in: 0...255, using: &random) }
         hello.address = self.node.address
+        hello.newestVersion = UInt64(self.node.version.rawValue)
+        hello.clusterVersion = UInt64(self.state.withLock { $0.version.rawValue })
         return try Greeting(side, hello, keys: self.keys)
     }
 
@@ -134,6 +141,7 @@ package final class Greeter: Sendable {
             throw isItself ? .itself : .sameID(other.serverID)
         }
         if self.node.needsSecret, self.node.secret == nil { throw .noSecret }
+        try self.checkVersions(with: other)
         guard let theirs = other.cluster else {
             if side == .accepting, other.expectedID != 0 { throw .noCluster }
             return
@@ -167,6 +175,17 @@ package final class Greeter: Sendable {
             self.failed(Founders.conflict(other.address, self.node.address))
         }
         throw .otherCluster(theirs, own: own)
+    }
+
+    /// Throws if one of the nodes does not support the version of the cluster in which both are, or that one of them
+    /// is joining.
+    private func checkVersions(with other: PeerHello) throws(PeerError) {
+        let (cluster, required) = self.state.withLock { ($0.cluster, $0.version) }
+        guard cluster == nil || other.cluster == nil || cluster == other.cluster else { return }
+        if other.supported < required { throw .olderNode(supported: other.supported, required: required) }
+        if self.node.version < other.required {
+            throw .newerCluster(supported: self.node.version, required: other.required)
+        }
     }
 
     /// Exchanges greetings on a new connection, and admits the other node. Call this on the connection's event loop.

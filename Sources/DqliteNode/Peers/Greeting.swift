@@ -107,6 +107,12 @@ extension PeerHello {
         get { self.clusterNumber == 0 ? nil : ClusterID(created: self.clusterCreated, number: self.clusterNumber) }
         set { (self.clusterCreated, self.clusterNumber) = (newValue?.created ?? 0, newValue?.number ?? 0) }
     }
+
+    /// The newest version that the node supports.
+    var supported: ClusterVersion { max(.oldest, ClusterVersion(rawValue: UInt8(clamping: self.newestVersion))) }
+
+    /// The version of the node's cluster.
+    var required: ClusterVersion { max(.oldest, ClusterVersion(rawValue: UInt8(clamping: self.clusterVersion))) }
 }
 
 /// The reason why this node does not exchange messages with another node.
@@ -126,6 +132,12 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
     /// The other node wants to send messages, but belongs to no cluster.
     case noCluster
     case otherCluster(ClusterID, own: ClusterID)
+    /// The other node does not support the version of this node's cluster.
+    case olderNode(supported: ClusterVersion, required: ClusterVersion)
+    /// The other node has sent an entry that this node could not apply.
+    case newerEntry(LogIndex)
+    /// This node does not support the version of the other node's cluster.
+    case newerCluster(supported: ClusterVersion, required: ClusterVersion)
 
     var description: String {
         switch self {
@@ -142,6 +154,12 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
         case .noSecret:
             "other machines can reach this node, but it has no secret; set the same secret on all nodes "
                 + "(--secret-file or DQLITE_SECRET)"
+        case .olderNode(let supported, let required):
+            "the cluster has version \(required), but the other node supports only \(supported); upgrade that node"
+        case .newerCluster(let supported, let required):
+            "the cluster has version \(required), but this node supports only \(supported); upgrade this node"
+        case .newerEntry(let index):
+            "entry \(index) was written by a newer version, so this node stores no more entries; upgrade this node"
         case .noCluster: "the other node belongs to no cluster yet"
         case .otherCluster(let other, let own):
             "the other node belongs to cluster \(other), and this node to cluster \(own); keep the node whose data "

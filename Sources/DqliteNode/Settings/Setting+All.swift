@@ -145,6 +145,12 @@ extension Setting {
                 Whether a leader serves reads without contacting other nodes while its lease lasts. This requires \
                 clocks whose speeds differ by less than 10%.
                 """),
+        Setting(
+            "upgrade-delay", .duration.from(.zero), \.node.consensus.upgradeDelay, property: "consensus.upgradeDelay",
+            help: """
+                How long all members must have supported a newer version before the cluster uses it. Until then, \
+                nodes can be rolled back.
+                """),
     ]
 
     // MARK: Databases and the log

@@ -17,6 +17,8 @@ package struct SnapshotError: Error, Hashable, Sendable, CustomStringConvertible
         case disk
         /// A file of a received snapshot is damaged.
         case damaged
+        /// A newer version has written the record of a received snapshot.
+        case newer
         /// The engine cannot copy the databases.
         case engine
         /// The log cannot be changed.

@@ -69,11 +69,15 @@ struct SnapshotInstallation: Sendable {
         guard let bytes = try SnapshotFiles.read(path, maximumSize: Self.maximumRecordSize) else {
             throw SnapshotError(.damaged, "\(path) is missing")
         }
+        let newer = SnapshotError(.newer, "\(path) was written by a newer version")
+        if FileFormat.newer(in: bytes) != nil { throw newer }
         do {
             let record = try InstallationRecord(sealed: bytes)
             return SnapshotInstallation(
                 directory: directory, metadata: try record.metadata(), newestIntent: LogIndex(record.newestIntent),
                 databases: record.databases.map { Database(name: $0.name, intent: LogIndex($0.intent)) }, step: step)
+        } catch Configuration.DecodingError.newerVersion {
+            throw newer
         } catch {
             throw SnapshotError(.damaged, "\(path) is damaged: \(error)")
         }

@@ -205,7 +205,7 @@ final class FakeCluster: Cluster {
         switch change {
         case .member(.add(let id, _)) where id == NodeID(self.id):
             completion(.failure(EngineError(RaftError.alreadyMember(id))))
-        case .member(.add): completion(.success(()))
+        case .member(.add), .member(.raise): completion(.success(()))
         case .member(.assign(let id, _)), .member(.move(let id, _)), .member(.remove(let id)):
             completion(.failure(EngineError(RaftError.unknownServer(id))))
         case .transfer(let target): completion(.failure(EngineError(RaftError.invalidTransferTarget(target))))

@@ -89,4 +89,5 @@ public let allMessages: [any WireMessage.Type] = [
     ClusterConfiguration.self,
     DeleteDatabaseRequest.self,
     CheckpointedFile.self,
+    VersionedConfiguration.self,
 ]

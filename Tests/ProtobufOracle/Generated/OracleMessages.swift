@@ -259,4 +259,7 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("CheckpointedFile", Dqlite_CheckpointedFile.self) {
         UnsafeMutableRawPointer(dqlite__checkpointed_file__unpack(nil, $0, $1))
     },
+    OracleMessage("VersionedConfiguration", Dqlite_VersionedConfiguration.self) {
+        UnsafeMutableRawPointer(dqlite__versioned_configuration__unpack(nil, $0, $1))
+    },
 ]

@@ -346,6 +346,8 @@ public nonisolated struct Dqlite_ClusterRequest: Sendable {
 
   public var format: UInt64 = 0
 
+  public var raiseVersion: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -465,6 +467,8 @@ public nonisolated struct Dqlite_ServersResponse: Sendable {
   // methods supported on all messages.
 
   public var servers: [Dqlite_Server] = []
+
+  public var version: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1182,7 +1186,7 @@ nonisolated extension Dqlite_DeleteDatabaseRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ClusterRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1191,6 +1195,7 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.format) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.raiseVersion) }()
       default: break
       }
     }
@@ -1200,11 +1205,15 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.format != 0 {
       try visitor.visitSingularUInt64Field(value: self.format, fieldNumber: 1)
     }
+    if self.raiseVersion != false {
+      try visitor.visitSingularBoolField(value: self.raiseVersion, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ClusterRequest, rhs: Dqlite_ClusterRequest) -> Bool {
     if lhs.format != rhs.format {return false}
+    if lhs.raiseVersion != rhs.raiseVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1482,7 +1491,7 @@ nonisolated extension Dqlite_Server: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ServersResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1491,6 +1500,7 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.servers) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
       default: break
       }
     }
@@ -1500,11 +1510,15 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
     if !self.servers.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.servers, fieldNumber: 1)
     }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ServersResponse, rhs: Dqlite_ServersResponse) -> Bool {
     if lhs.servers != rhs.servers {return false}
+    if lhs.version != rhs.version {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

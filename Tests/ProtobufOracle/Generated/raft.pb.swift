@@ -288,6 +288,10 @@ public nonisolated struct Dqlite_PeerHello: Sendable {
 
   public var address: String = String()
 
+  public var newestVersion: UInt64 = 0
+
+  public var clusterVersion: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -453,6 +457,24 @@ public nonisolated struct Dqlite_ClusterConfiguration: Sendable {
   // methods supported on all messages.
 
   public var format: UInt32 = 0
+
+  public var clusterCreated: UInt64 = 0
+
+  public var clusterNumber: UInt64 = 0
+
+  public var members: [Dqlite_ClusterMember] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_VersionedConfiguration: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var version: UInt32 = 0
 
   public var clusterCreated: UInt64 = 0
 
@@ -914,7 +936,7 @@ nonisolated extension Dqlite_ReadIndexResult: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension Dqlite_PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".PeerHello"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{3}expected_id\0\u{3}cluster_created\0\u{3}cluster_number\0\u{3}directory_id\0\u{3}list_checksum\0\u{1}nonce\0\u{1}address\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{3}expected_id\0\u{3}cluster_created\0\u{3}cluster_number\0\u{3}directory_id\0\u{3}list_checksum\0\u{1}nonce\0\u{1}address\0\u{3}newest_version\0\u{3}cluster_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -930,6 +952,8 @@ nonisolated extension Dqlite_PeerHello: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 6: try { try decoder.decodeSingularFixed64Field(value: &self.listChecksum) }()
       case 7: try { try decoder.decodeSingularBytesField(value: &self.nonce) }()
       case 8: try { try decoder.decodeSingularStringField(value: &self.address) }()
+      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.newestVersion) }()
+      case 10: try { try decoder.decodeSingularUInt64Field(value: &self.clusterVersion) }()
       default: break
       }
     }
@@ -960,6 +984,12 @@ nonisolated extension Dqlite_PeerHello: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.address.isEmpty {
       try visitor.visitSingularStringField(value: self.address, fieldNumber: 8)
     }
+    if self.newestVersion != 0 {
+      try visitor.visitSingularUInt64Field(value: self.newestVersion, fieldNumber: 9)
+    }
+    if self.clusterVersion != 0 {
+      try visitor.visitSingularUInt64Field(value: self.clusterVersion, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -972,6 +1002,8 @@ nonisolated extension Dqlite_PeerHello: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.listChecksum != rhs.listChecksum {return false}
     if lhs.nonce != rhs.nonce {return false}
     if lhs.address != rhs.address {return false}
+    if lhs.newestVersion != rhs.newestVersion {return false}
+    if lhs.clusterVersion != rhs.clusterVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1399,6 +1431,51 @@ nonisolated extension Dqlite_ClusterConfiguration: SwiftProtobuf.Message, SwiftP
 
   public static func ==(lhs: Dqlite_ClusterConfiguration, rhs: Dqlite_ClusterConfiguration) -> Bool {
     if lhs.format != rhs.format {return false}
+    if lhs.clusterCreated != rhs.clusterCreated {return false}
+    if lhs.clusterNumber != rhs.clusterNumber {return false}
+    if lhs.members != rhs.members {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_VersionedConfiguration: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".VersionedConfiguration"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}cluster_created\0\u{3}cluster_number\0\u{1}members\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.version) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.clusterCreated) }()
+      case 3: try { try decoder.decodeSingularFixed64Field(value: &self.clusterNumber) }()
+      case 4: try { try decoder.decodeRepeatedMessageField(value: &self.members) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.version != 0 {
+      try visitor.visitSingularUInt32Field(value: self.version, fieldNumber: 1)
+    }
+    if self.clusterCreated != 0 {
+      try visitor.visitSingularUInt64Field(value: self.clusterCreated, fieldNumber: 2)
+    }
+    if self.clusterNumber != 0 {
+      try visitor.visitSingularFixed64Field(value: self.clusterNumber, fieldNumber: 3)
+    }
+    if !self.members.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.members, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_VersionedConfiguration, rhs: Dqlite_VersionedConfiguration) -> Bool {
+    if lhs.version != rhs.version {return false}
     if lhs.clusterCreated != rhs.clusterCreated {return false}
     if lhs.clusterNumber != rhs.clusterNumber {return false}
     if lhs.members != rhs.members {return false}

@@ -452,10 +452,15 @@ struct  Dqlite__ClusterRequest
    * protobuf encoding, the response always contains the roles.
    */
   uint64_t format;
+  /*
+   * Asks the leader to raise the version of the cluster first. The request fails if a member does not respond, or is
+   * older than the leader.
+   */
+  protobuf_c_boolean raise_version;
 };
 #define DQLITE__CLUSTER_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_request__descriptor) \
-    , 0 }
+    , 0, 0 }
 
 
 /*
@@ -624,10 +629,14 @@ struct  Dqlite__ServersResponse
    */
   size_t n_servers;
   Dqlite__Server **servers;
+  /*
+   * The version of the cluster, if the request has set `raise_version`. Zero if the node is too old to raise it.
+   */
+  uint64_t version;
 };
 #define DQLITE__SERVERS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__servers_response__descriptor) \
-    , 0,NULL }
+    , 0,NULL, 0 }
 
 
 /*

@@ -38,6 +38,7 @@ typedef struct Dqlite__SnapshotReceived Dqlite__SnapshotReceived;
 typedef struct Dqlite__SnapshotFailed Dqlite__SnapshotFailed;
 typedef struct Dqlite__ClusterMember Dqlite__ClusterMember;
 typedef struct Dqlite__ClusterConfiguration Dqlite__ClusterConfiguration;
+typedef struct Dqlite__VersionedConfiguration Dqlite__VersionedConfiguration;
 typedef struct Dqlite__RaftServer Dqlite__RaftServer;
 typedef struct Dqlite__RaftConfiguration Dqlite__RaftConfiguration;
 
@@ -382,10 +383,18 @@ struct  Dqlite__PeerHello
    * Address at which the sender listens. The receiver sends its own messages there.
    */
   char *address;
+  /*
+   * The newest version that the sender supports. Zero means version 2.
+   */
+  uint64_t newest_version;
+  /*
+   * The version of the sender's cluster, which the receiver must support. Zero means version 2.
+   */
+  uint64_t cluster_version;
 };
 #define DQLITE__PEER_HELLO__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__peer_hello__descriptor) \
-    , 0, 0, 0, 0, 0, 0, {0,NULL}, (char *)protobuf_c_empty_string }
+    , 0, 0, 0, 0, 0, 0, {0,NULL}, (char *)protobuf_c_empty_string, 0, 0 }
 
 
 /*
@@ -616,7 +625,7 @@ struct  Dqlite__ClusterMember
 
 
 /*
- * The members of a cluster. This is the data of a log entry of type CHANGE.
+ * The members of a cluster of version 2. This is the data of a log entry of type CHANGE.
  */
 struct  Dqlite__ClusterConfiguration
 {
@@ -641,6 +650,36 @@ struct  Dqlite__ClusterConfiguration
 };
 #define DQLITE__CLUSTER_CONFIGURATION__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_configuration__descriptor) \
+    , 0, 0, 0, 0,NULL }
+
+
+/*
+ * The members and the version of a cluster, from version 3 on. This is the data of a log entry of type CHANGE. A node
+ * does not store a version that it does not support, so it acknowledges none of the entries that follow.
+ */
+struct  Dqlite__VersionedConfiguration
+{
+  ProtobufCMessage base;
+  /*
+   * The newest format that the members may use.
+   */
+  uint32_t version;
+  /*
+   * When the cluster was created, in milliseconds since 1970.
+   */
+  uint64_t cluster_created;
+  /*
+   * Random number that identifies the cluster.
+   */
+  uint64_t cluster_number;
+  /*
+   * The members.
+   */
+  size_t n_members;
+  Dqlite__ClusterMember **members;
+};
+#define DQLITE__VERSIONED_CONFIGURATION__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__versioned_configuration__descriptor) \
     , 0, 0, 0, 0,NULL }
 
 
@@ -1126,6 +1165,25 @@ Dqlite__ClusterConfiguration *
 void   dqlite__cluster_configuration__free_unpacked
                      (Dqlite__ClusterConfiguration *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__VersionedConfiguration methods */
+void   dqlite__versioned_configuration__init
+                     (Dqlite__VersionedConfiguration         *message);
+size_t dqlite__versioned_configuration__get_packed_size
+                     (const Dqlite__VersionedConfiguration   *message);
+size_t dqlite__versioned_configuration__pack
+                     (const Dqlite__VersionedConfiguration   *message,
+                      uint8_t             *out);
+size_t dqlite__versioned_configuration__pack_to_buffer
+                     (const Dqlite__VersionedConfiguration   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__VersionedConfiguration *
+       dqlite__versioned_configuration__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__versioned_configuration__free_unpacked
+                     (Dqlite__VersionedConfiguration *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__RaftServer methods */
 void   dqlite__raft_server__init
                      (Dqlite__RaftServer         *message);
@@ -1235,6 +1293,9 @@ typedef void (*Dqlite__ClusterMember_Closure)
 typedef void (*Dqlite__ClusterConfiguration_Closure)
                  (const Dqlite__ClusterConfiguration *message,
                   void *closure_data);
+typedef void (*Dqlite__VersionedConfiguration_Closure)
+                 (const Dqlite__VersionedConfiguration *message,
+                  void *closure_data);
 typedef void (*Dqlite__RaftServer_Closure)
                  (const Dqlite__RaftServer *message,
                   void *closure_data);
@@ -1272,6 +1333,7 @@ extern const ProtobufCMessageDescriptor dqlite__snapshot_received__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__snapshot_failed__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cluster_member__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cluster_configuration__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__versioned_configuration__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__raft_server__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__raft_configuration__descriptor;
 

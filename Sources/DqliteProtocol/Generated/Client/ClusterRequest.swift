@@ -7,6 +7,9 @@ public struct ClusterRequest: Hashable, Sendable {
     /// Revision of the response in the dqlite encoding: 0 returns IDs and addresses, and 1 also returns roles. In the
     /// protobuf encoding, the response always contains the roles.
     public var format: UInt64
+    /// Asks the leader to raise the version of the cluster first. The request fails if a member does not respond, or is
+    /// older than the leader.
+    public var raiseVersion: Bool = false
 
     @inlinable
     public init(format: UInt64 = 0) {
@@ -29,7 +32,10 @@ extension ClusterRequest: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        8
+        if self.raiseVersion {
+            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.raiseVersion")
+        }
+        return 8
     }
 
     @inlinable
@@ -40,6 +46,14 @@ extension ClusterRequest: DqliteMessage {
     @inlinable
     public init(dqlite reader: inout WordReader, revision: UInt8) throws(WireError) {
         self.format = try reader.word()
+        self.raiseVersion = false
+    }
+
+    @inlinable
+    public func reduced(to revision: UInt8) -> Self {
+        var message = self
+        message.raiseVersion = false
+        return message
     }
 }
 
@@ -50,12 +64,14 @@ extension ClusterRequest: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         if self.format != 0 { size &+= 1 &+ varintSize(self.format) }
+        if self.raiseVersion { size &+= 2 }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.format != 0 { writer.varint(self.format, key: ProtobufKey.format) }
+        if self.raiseVersion { writer.varint(1, key: ProtobufKey.raiseVersion) }
     }
 
     @inlinable
@@ -64,6 +80,7 @@ extension ClusterRequest: ProtobufMessage {
         while let key = try reader.nextKey() {
             switch key {
             case ProtobufKey.format: self.format = try reader.varint()
+            case ProtobufKey.raiseVersion: self.raiseVersion = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -74,5 +91,6 @@ extension ClusterRequest {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var format: UInt32 { 8 }
+        @inlinable public static var raiseVersion: UInt32 { 16 }
     }
 }

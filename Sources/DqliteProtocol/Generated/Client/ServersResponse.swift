@@ -7,6 +7,8 @@ public import DqliteWire
 public struct ServersResponse: Hashable, Sendable {
     /// The servers, in the order of the cluster configuration.
     public var servers: [Server]
+    /// The version of the cluster, if the request has set `raise_version`. Zero if the node is too old to raise it.
+    public var version: UInt64 = 0
 
     @inlinable
     public init(servers: [Server] = []) {
@@ -28,6 +30,9 @@ extension ServersResponse: DqliteMessage {
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
         var size = 8
+        if self.version != 0 {
+            throw WireEncodingError(.protobufOnly, field: "ServersResponse.version")
+        }
         for element in self.servers { size &+= try element.dqliteEncodedSize(revision: revision) }
         return size
     }
@@ -44,12 +49,14 @@ extension ServersResponse: DqliteMessage {
         self.servers = []
         self.servers.reserveCapacity(serversCount)
         for _ in 0..<serversCount { self.servers.append(try Server(dqlite: &reader, revision: revision)) }
+        self.version = 0
     }
 
     @inlinable
     public func reduced(to revision: UInt8) -> Self {
         var message = self
         message.servers = message.servers.map { $0.reduced(to: revision) }
+        message.version = 0
         return message
     }
 }
@@ -61,12 +68,14 @@ extension ServersResponse: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         for element in self.servers { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
+        if self.version != 0 { size &+= 1 &+ varintSize(self.version) }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         for element in self.servers { writer.message(element, key: ProtobufKey.servers) }
+        if self.version != 0 { writer.varint(self.version, key: ProtobufKey.version) }
     }
 
     @inlinable
@@ -77,6 +86,7 @@ extension ServersResponse: ProtobufMessage {
             case ProtobufKey.servers:
                 reader.reserveCapacity(of: &self.servers, key: key)
                 self.servers.append(try reader.nestedMessage())
+            case ProtobufKey.version: self.version = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -87,5 +97,6 @@ extension ServersResponse {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var servers: UInt32 { 10 }
+        @inlinable public static var version: UInt32 { 16 }
     }
 }

@@ -2,7 +2,7 @@
 
 public import DqliteWire
 
-/// The members of a cluster. This is the data of a log entry of type CHANGE.
+/// The members of a cluster of version 2. This is the data of a log entry of type CHANGE.
 public struct ClusterConfiguration: Hashable, Sendable {
     /// When the cluster was created, in milliseconds since 1970.
     public var clusterCreated: UInt64

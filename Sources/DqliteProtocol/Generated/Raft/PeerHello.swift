@@ -21,6 +21,10 @@ public struct PeerHello: Hashable, Sendable {
     public var nonce: [UInt8]
     /// Address at which the sender listens. The receiver sends its own messages there.
     public var address: String
+    /// The newest version that the sender supports. Zero means version 2.
+    public var newestVersion: UInt64 = 0
+    /// The version of the sender's cluster, which the receiver must support. Zero means version 2.
+    public var clusterVersion: UInt64 = 0
 
     @inlinable
     public init(
@@ -55,7 +59,7 @@ extension PeerHello: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        var size = 72
+        var size = 88
         size &+= roundedUpToWord(self.nonce.count)
         size &+= try dqliteTextSize(self.address, field: "PeerHello.address")
         return size
@@ -73,6 +77,8 @@ extension PeerHello: DqliteMessage {
         writer.word(self.listChecksum)
         self.nonce.withUnsafeBytes { writer.blob($0) }
         writer.text(self.address)
+        writer.word(self.newestVersion)
+        writer.word(self.clusterVersion)
         writer.closeLength(header)
     }
 
@@ -89,6 +95,8 @@ extension PeerHello: DqliteMessage {
         self.listChecksum = try header.word()
         self.nonce = [UInt8](try header.blobBytes())
         self.address = try header.text()
+        self.newestVersion = header.isAtEnd ? 0 : try header.word()
+        self.clusterVersion = header.isAtEnd ? 0 : try header.word()
     }
 }
 
@@ -106,6 +114,8 @@ extension PeerHello: ProtobufMessage {
         if self.listChecksum != 0 { size &+= 9 }
         if !self.nonce.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.nonce.count) }
         if !self.address.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.address.utf8.count) }
+        if self.newestVersion != 0 { size &+= 1 &+ varintSize(self.newestVersion) }
+        if self.clusterVersion != 0 { size &+= 1 &+ varintSize(self.clusterVersion) }
         return size
     }
 
@@ -119,6 +129,8 @@ extension PeerHello: ProtobufMessage {
         if self.listChecksum != 0 { writer.fixed64(self.listChecksum, key: ProtobufKey.listChecksum) }
         if !self.nonce.isEmpty { writer.bytes(self.nonce, key: ProtobufKey.nonce) }
         if !self.address.isEmpty { writer.string(self.address, key: ProtobufKey.address) }
+        if self.newestVersion != 0 { writer.varint(self.newestVersion, key: ProtobufKey.newestVersion) }
+        if self.clusterVersion != 0 { writer.varint(self.clusterVersion, key: ProtobufKey.clusterVersion) }
     }
 
     @inlinable
@@ -134,6 +146,8 @@ extension PeerHello: ProtobufMessage {
             case ProtobufKey.listChecksum: self.listChecksum = try reader.fixed64()
             case ProtobufKey.nonce: self.nonce = [UInt8](try reader.bytes())
             case ProtobufKey.address: self.address = try reader.string()
+            case ProtobufKey.newestVersion: self.newestVersion = try reader.varint()
+            case ProtobufKey.clusterVersion: self.clusterVersion = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -151,5 +165,7 @@ extension PeerHello {
         @inlinable public static var listChecksum: UInt32 { 49 }
         @inlinable public static var nonce: UInt32 { 58 }
         @inlinable public static var address: UInt32 { 66 }
+        @inlinable public static var newestVersion: UInt32 { 72 }
+        @inlinable public static var clusterVersion: UInt32 { 80 }
     }
 }

@@ -1,0 +1,18 @@
+/// The newest format of entries, messages, and files that the members of a cluster may use (rule 43).
+///
+/// To introduce a format, add a version here, make it ``newest``, and use the format only once a configuration with
+/// this version is committed. `docs/upgrading.md` lists the versions.
+public struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+    public var rawValue: UInt8
+
+    public init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    /// The version of nodes that do not report one. No older node can be a member.
+    public static let oldest = ClusterVersion(rawValue: 2)
+    /// The newest version that this program supports.
+    public static let newest = ClusterVersion(rawValue: 3)
+
+    public var description: String { "\(self.rawValue)" }
+
+    public static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+}

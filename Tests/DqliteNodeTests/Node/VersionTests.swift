@@ -1,0 +1,211 @@
+import DqliteClient
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+import DqliteWire
+import Foundation
+import Logging
+import Synchronization
+import TestSupport
+import Testing
+
+@testable import DqliteNode
+
+/// Three nodes, each of which runs as an older or as a newer program.
+private final class MixedCluster {
+    let addresses = (0..<3).map { _ in DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned()) }
+    let log = RecordedLog()
+    var delay = Duration.seconds(3600)
+    private let path: String
+    private(set) var nodes: [Int: (node: DqliteNode, run: Task<Void, any Error>)] = [:]
+
+    private init(path: String) { self.path = path }
+
+    static func with(_ versions: [ClusterVersion], _ body: (MixedCluster) async throws -> Void) async throws {
+        try await withTemporaryDirectoryAsync { path in
+            let cluster = MixedCluster(path: path)
+            defer { for node in cluster.nodes.values { node.run.cancel() } }
+            for (index, version) in versions.enumerated() { try await cluster.start(index, as: version) }
+            for node in cluster.nodes.values { _ = try await node.node.waitUntilReady() }
+            try await body(cluster)
+            for index in 0..<3 { try await cluster.stop(index) }
+        }
+    }
+
+    func start(_ index: Int, as version: ClusterVersion, wiped: Bool = false) async throws {
+        try await self.stop(index)
+        if wiped { try FileManager.default.removeItem(atPath: "\(self.path)/\(index)") }
+        var configuration = DqliteNodeConfiguration(
+            address: self.addresses[index], dataDirectory: "\(self.path)/\(index)")
+        configuration.start = .members(self.addresses)
+        configuration.newestVersion = version
+        configuration.consensus.upgradeDelay = self.delay
+        let node = DqliteNode(configuration: configuration, logger: Logger(label: "test") { [log] _ in log })
+        self.nodes[index] = (node, Task { try await node.run() })
+        try await self.wait { node.status != nil }
+    }
+
+    func stop(_ index: Int) async throws {
+        guard let node = self.nodes.removeValue(forKey: index) else { return }
+        node.run.cancel()
+        try await node.run.value
+    }
+
+    var versions: Set<Int?> { Set(self.nodes.values.map { $0.node.status?.version }) }
+
+    func wait(until condition: () -> Bool) async throws {
+        while !condition() { try await Task.sleep(for: .milliseconds(5)) }
+    }
+
+    func hasLogged(_ text: String) -> Bool {
+        self.log.events.withLock { $0.contains { "\($0.message) \($0.metadata)".contains(text) } }
+    }
+
+    /// Runs `dqlite upgrade` with a leader that runs the newer program.
+    func upgrade() async throws -> (output: String, status: Int32) {
+        try await self.wait { self.nodes.values.contains { $0.node.status?.isServing == true } }
+        let newer = self.nodes.values.map(\.node).filter { $0.configuration.newestVersion == .newest }
+        while !newer.contains(where: { $0.status?.isServing == true }) {
+            let leader = self.nodes.values.first { $0.node.status?.isServing == true }
+            try? await leader?.node.transferLeadership(to: newer[0].status?.id)
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        let members = self.addresses.map(\.description).joined(separator: ",")
+        return try await onOwnThread {
+            Result {
+                let (process, output, errors) = try Tool.start(["upgrade", "--members", members])
+                let text = [output, errors].map { $0.fileHandleForReading.readDataToEndOfFile() }.joined()
+                process.waitUntilExit()
+                return (String(decoding: text, as: UTF8.self), process.terminationStatus)
+            }
+        }.get()
+    }
+}
+
+/// A cluster uses only formats that all of its members support (rule 43).
+@Suite(.timeLimit(.minutes(3)))
+struct VersionTests {
+    @Test func newClustersHaveNewestVersion() async throws {
+        try await MixedCluster.with([.newest, .newest, .newest]) { #expect($0.versions == [3]) }
+        try await withNode { #expect($0.node.status?.version == 3) }
+    }
+
+    @Test func versionRisesOnCommandOnceAllMembersSupportIt() async throws {
+        try await MixedCluster.with([.newest, .oldest, .newest]) { cluster in
+            #expect(cluster.versions == [2])
+            let older = try await cluster.upgrade()
+            #expect(older.status == 1 && older.output.contains("at \(cluster.addresses[1]) supports only version 2"))
+            // The member has greeted as a newer node, but may now be stopped for a rollback.
+            try await cluster.start(1, as: .newest)
+            try await cluster.wait { cluster.nodes[1]?.node.status?.leader != nil }
+            try await cluster.stop(1)
+            let silent = try await cluster.upgrade()
+            #expect(silent.status == 1 && silent.output.contains("at \(cluster.addresses[1]) does not respond"))
+            #expect(cluster.versions == [2])
+            try await cluster.start(1, as: .newest)
+            for _ in 0..<2 { #expect(try await cluster.upgrade() == ("The cluster has version 3.\n", 0)) }
+            try await cluster.wait { cluster.versions == [3] }
+
+            try await cluster.start(1, as: .oldest, wiped: true)
+            try await cluster.wait { cluster.hasLogged("the other node supports only 2; upgrade that node") }
+            #expect(cluster.nodes[1]?.node.status?.durableIndex == 0)
+        }
+    }
+
+    @Test func versionRisesAfterDelay() async throws {
+        try await MixedCluster.with([.oldest, .oldest, .oldest]) { cluster in
+            cluster.delay = .milliseconds(400)
+            for index in 0..<3 {
+                #expect(cluster.versions == [2] && !cluster.hasLogged("All members support"))
+                try await cluster.start(index, as: .newest)
+                try await cluster.wait { cluster.nodes[index]?.node.status?.leader != nil }
+            }
+            try await cluster.wait { cluster.versions == [3] }
+            #expect(cluster.hasLogged("The cluster has a newer version"))
+        }
+    }
+
+    @Test func configurationMatchesSchema() {
+        let servers = [1, 2].map { Configuration.Server(id: NodeID($0), address: "\($0):1", role: .voter) }
+        let configuration = Configuration(cluster: ClusterID(created: 5, number: 6), servers: servers, version: .newest)
+        let members = [1, 2].map { ClusterMember(serverID: $0, address: "\($0):1", role: .voter) }
+        let described = VersionedConfiguration(version: 3, clusterCreated: 5, clusterNumber: 6, members: members)
+        #expect(configuration.encoded() == (try? described.dqliteBytes()))
+    }
+
+    /// The first entry can be applied, and shows that the follower would have stored the others.
+    @Test func followerStoresNoEntryThatItCouldNotApply() async throws {
+        var page = [UInt8](repeating: 0, count: 4096)
+        page[31] = 1
+        let frames = FramesCommand(
+            name: "a", isCommit: true, pageCount: 1, pageSize: 4096, pageNumbers: [1], pages: page)
+        var (partial, misnamed) = (frames, frames)
+        (partial.isCommit, misnamed.name) = (false, "../a")
+        let unknown: [(Entry.Kind, [UInt8])] = [
+            (.command, [1, 9, 0, 0, 0, 0, 0, 0]), (.command, try CheckpointCommand(name: "a").dqliteBytes()),
+            (.command, try partial.dqliteBytes()), (.command, try misnamed.dqliteBytes()),
+            (.command, try frames.dqliteBytes() + [UInt8](repeating: 0, count: 8)),
+            (.configuration, [4] + Configuration().encoded().dropFirst()),
+        ]
+        let known = try frames.dqliteBytes()
+        let recorded = RecordedLog()
+        try await withNode(logger: Logger(label: "test") { _ in recorded }) {
+            $0.id = 2
+        } _: { node in
+            let member = try #require(node.node.member.withLock { $0 })
+            func send(_ kind: Entry.Kind, _ data: [UInt8]) {
+                let entry = Entry(index: LogIndex(1), term: Term(1), kind: kind, data: data)
+                let append = DqliteRaft.AppendEntries(
+                    term: Term(1), previousIndex: .zero, previousTerm: .zero, leaderCommit: .zero, entries: [entry])
+                member.received(.raft(.appendEntries(append)), from: NodeID(1))
+            }
+            for (kind, data) in unknown { send(kind, data) }
+            send(.command, known)
+            while member.log.status.durableIndex == .zero { try await Task.sleep(for: .milliseconds(1)) }
+            #expect(try member.log.entries(in: LogIndex(1)...LogIndex(1), maximumSize: 1).map(\.data) == [known])
+        }
+        let errors = recorded.events.withLock { $0.filter { $0.level == .error }.map { "\($0.metadata)" } }
+        #expect(errors.count == 1 && errors[0].contains("entry 1 was written by a newer version"))
+    }
+
+    @Test(arguments: ["identity", "log/segment-0000000000000001", "term files", "configuration", "installing/record"])
+    func newerFilesAreNotCalledDamaged(_ name: String) async throws {
+        try await withTemporaryDirectoryAsync { path in
+            try await withNode(in: path) { _ in }
+            var files = [name]
+            if name == "term files" {
+                files = try FileManager.default.contentsOfDirectory(atPath: path + "/log").filter {
+                    $0.hasPrefix("term")
+                }.map { "log/" + $0 }
+                #expect(files.count == 2)
+            } else if name == "configuration" {
+                files = []
+                let log = try Log(directory: path + "/log")
+                defer { log.close() }
+                try log.save(StoredConfiguration(index: LogIndex(1), data: [4, 0, 0, 0, 0, 0, 0, 0]))
+            } else if name == "installing/record" {
+                try FileManager.default.createDirectory(
+                    atPath: path + "/installing", withIntermediateDirectories: false)
+                try Data(try InstallationRecord().sealedBytes()).write(to: URL(filePath: path + "/" + name))
+            }
+            for file in files {
+                let handle = try FileHandle(forWritingTo: URL(filePath: path + "/" + file))
+                try handle.seek(toOffset: 8)
+                try handle.write(contentsOf: [2])
+                try handle.close()
+            }
+            let started = try await #require(throws: DqliteNodeError.self) { try await withNode(in: path) { _ in } }
+            let inspected = try #require(throws: (any Error).self) { try DirectoryReport(dataDirectory: path) }
+            for message in [started.message, "\(inspected)"] {
+                #expect(message.contains("written by a newer version") && !message.contains("damaged"))
+            }
+        }
+    }
+
+    @Test func programPrintsVersions() throws {
+        let (process, output, _) = try Tool.start(["--version"])
+        let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
+        process.waitUntilExit()
+        #expect(text.wholeMatch(of: /dqlite \d+\.\d+\.\d+\S*\nformats 1 to 3\nSQLite 3\.\d+\.\d+\n/) != nil)
+    }
+}
