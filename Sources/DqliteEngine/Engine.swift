@@ -582,19 +582,3 @@ private final class WeakEngine: @unchecked Sendable {
 
     init(_ engine: Engine) { self.engine = engine }
 }
-
-extension Engine {
-    static func notFound(_ name: String) -> EngineError {
-        EngineError(code: FailureCode.databaseNotFound, message: "database does not exist: \(name)")
-    }
-
-    private static func doesNotExist(_ name: String) -> EngineError {
-        EngineError(
-            code: FailureCode.cannotOpen,
-            message: "the database \"\(name)\" does not exist; open it with mode=rwc to create it")
-    }
-
-    private static func tooManyDatabases(_ count: Int) -> EngineError {
-        EngineError(code: FailureCode.full, message: "\(count) databases are open, which is the limit of this node")
-    }
-}
