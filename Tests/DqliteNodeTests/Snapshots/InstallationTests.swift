@@ -273,7 +273,8 @@ import Testing
             damaged[position] ^= 0x20
             try damaged.write(to: URL(filePath: path))
             let error = #expect(throws: SnapshotError.self) { try SnapshotInstallation.find(in: directory) }
-            #expect(error?.code == .damaged)
+            // These bytes contain the number of the format.
+            #expect(error?.code == ((8..<12).contains(position) ? .newer : .damaged))
             try whole.prefix(position).write(to: URL(filePath: path))
             #expect(throws: SnapshotError.self) { try SnapshotInstallation.find(in: directory) }
         }
