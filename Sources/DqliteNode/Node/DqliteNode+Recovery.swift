@@ -84,8 +84,8 @@ extension Log {
                 "this node was still receiving its data: its databases contain parts of transactions up to entry "
                     + "\(needed), but its log ends at entry \(status.lastIndex); use the data of another node")
         }
-        // The directories of other servers are unknown, so the first leader binds the voters to them. Nodes of version 2
-        // cannot do that.
+        // The directories of other servers are unknown, so the first leader binds the voters to them. Nodes of
+        // version 2 cannot do that.
         var new = Configuration(version: members.count == 1 ? old.version : .newest)
         for member in members {
             new.servers.append(
