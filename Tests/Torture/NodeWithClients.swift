@@ -12,6 +12,8 @@ struct NodeWithClients: AsyncParsableCommand {
         commandName: "node-with-clients", abstract: "Run a node with clients in the same process.", shouldDisplay: false
     )
 
+    /// The upgrade test passes these settings to the released `torture` too, and reads its journals. Keep both formats
+    /// compatible.
     struct Settings: Codable, Sendable {
         /// The number of the node, from 0.
         var node: Int

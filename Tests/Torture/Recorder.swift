@@ -73,6 +73,7 @@ extension Outcome {
         case .notCommitted: self = .failed
         case .committed: self = .acknowledged
         case .unknown: self = .unknown
+        case nil where error is CommandLineClient.Failure: self = .unknown
         // The error of a workload rolls back its transaction.
         case nil: self = .failed
         }

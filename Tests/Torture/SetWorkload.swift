@@ -12,7 +12,7 @@ struct SetWorkload: Workload {
         """
 
     /// The number of the current set. A new set replaces it every two seconds.
-    private var current: Int { Int(self.recorder.run.clock.now.components.seconds / 2) }
+    var current: Int { Int(self.recorder.run.clock.now.components.seconds / 2) }
 
     func step(_ client: WorkloadClient, random: inout SeededRandom) async {
         let set = self.current

@@ -33,6 +33,13 @@ struct Torture: AsyncParsableCommand {
     @Flag(help: "Keep the nodes' directories and logs.") var keep = false
     @Flag(help: "Test the checks: record writes that never happened. The run fails if the checks work.")
     var plantLostWrite = false
+    @Option(
+        help: """
+            A folder with the released programs `dqlite` and `torture`. Upgrade and roll back a cluster of these, \
+            without other faults and without the hostile client. scripts/test-upgrade builds them.
+            """,
+        transform: { Programs(folder: URL(filePath: $0)) })
+    var upgradeFrom: Programs?
 
     private static var kindNames: String { Fault.Kind.allCases.map(\.rawValue).joined(separator: ",") }
 
@@ -40,6 +47,9 @@ struct Torture: AsyncParsableCommand {
         guard self.minutes > 0 else { throw ValidationError("--minutes must be greater than 0") }
         guard (1...9).contains(self.nodes) else { throw ValidationError("--nodes must be between 1 and 9") }
         guard self.clients >= 1 else { throw ValidationError("--clients must be at least 1") }
+        guard self.upgradeFrom == nil || self.nodes == UpgradePlan.nodes else {
+            throw ValidationError("--upgrade-from needs \(UpgradePlan.nodes) nodes")
+        }
     }
 
     private static func kinds(_ text: String) throws -> Set<Fault.Kind> {
@@ -53,21 +63,26 @@ struct Torture: AsyncParsableCommand {
             })
     }
 
-    func run() async throws {
+    /// The command that repeats this run.
+    private var command: String {
+        if self.upgradeFrom != nil { return "scripts/test-upgrade --seed \(self.seed) --clients \(self.clients)" }
         let names = Fault.Kind.allCases.filter(self.faults.contains).map(\.rawValue).joined(separator: ",")
-        let command =
-            "scripts/torture --minutes \(self.minutes) --seed \(self.seed) --nodes \(self.nodes) "
+        return "scripts/torture --minutes \(self.minutes) --seed \(self.seed) --nodes \(self.nodes) "
             + "--clients \(self.clients) --faults \(names.isEmpty ? "none" : names)"
             + (self.withoutHostileClient ? " --without-hostile-client" : "")
+    }
+
+    func run() async throws {
+        let (command, isUpgrade) = (self.command, self.upgradeFrom != nil)
         printLine(command)
         let directory = FileManager.default.temporaryDirectory.appending(path: "torture-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         let run = try TortureRun(
             settings: .init(
                 duration: .seconds(self.minutes * 60), seed: self.seed, nodes: self.nodes, clients: self.clients,
-                faults: self.faults, hasHostileClient: !self.withoutHostileClient, isVerbose: self.verbose,
-                logLevel: self.logLevel,
-                plantsLostWrites: self.plantLostWrite),
+                faults: isUpgrade ? [] : self.faults, hasHostileClient: !self.withoutHostileClient && !isUpgrade,
+                isVerbose: self.verbose, logLevel: self.logLevel, plantsLostWrites: self.plantLostWrite,
+                released: self.upgradeFrom),
             directory: directory)
         let report: Report
         do {

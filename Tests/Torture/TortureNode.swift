@@ -1,5 +1,4 @@
 import Foundation
-import NodeProcess
 import TestSupport
 import TortureChecks
 
@@ -28,6 +27,10 @@ actor TortureNode {
     /// The journals of the clients in this node's processes, one for each start with clients.
     private var journals: [String] = []
     private var mayHaveClients = true
+    /// Whether the next process has clients, or `nil` if every second one has.
+    private var nextHasClients: Bool?
+    /// The programs that the node starts with.
+    private(set) var programs = Programs.current
     private let routes: RouteTable
     private var process: ChildProcess?
     /// The last process that was asked to stop.
@@ -49,6 +52,9 @@ actor TortureNode {
 
     nonisolated var name: String { "node \(self.number + 1)" }
     nonisolated var log: String { self.directory + ".log" }
+    nonisolated var dataDirectory: String { self.directory + "/data" }
+    /// The address at which clients and other nodes reach this node.
+    nonisolated var address: String { "127.0.0.1:\(self.proxy.port)" }
 
     var isRunning: Bool { self.process != nil }
 
@@ -59,11 +65,17 @@ actor TortureNode {
         self.seed = seed
     }
 
-    /// The arguments of a node without clients in its process.
-    private var arguments: [String] {
+    /// Chooses the programs for all later starts, and optionally whether the next process has clients.
+    func use(_ programs: Programs, withClients: Bool? = nil) {
+        self.programs = programs
+        self.nextHasClients = withClients
+    }
+
+    /// Returns the arguments of a node without clients in its process.
+    func arguments(dataDirectory: String) -> [String] {
         [
             "node", "--id", "\(self.number + 1)", "--address", "127.0.0.1:\(self.port)",
-            "--advertise", "127.0.0.1:\(self.proxy.port)", "--data-dir", self.directory + "/data",
+            "--advertise", self.address, "--data-dir", dataDirectory,
             // Use small segments, because a node notices a full disk only when it creates a segment.
             "--maximum-log-size", "256MiB", "--log-segment-size", "1MiB",
             "--members", self.members.map { "127.0.0.1:\($0)" }.joined(separator: ","), "--log-level", self.logLevel,
@@ -73,19 +85,28 @@ actor TortureNode {
     /// Starts a process, with clients at every second start.
     private func startProcess() throws -> ChildProcess {
         self.starts += 1
-        guard self.mayHaveClients, (self.number + self.starts).isMultiple(of: 2) else {
-            let program = ServerProcess.binaries.appending(path: "dqlite").path(percentEncoded: false)
-            return try ChildProcess(program, self.arguments, output: self.log)
+        let hasClients = self.nextHasClients.take() ?? (self.number + self.starts).isMultiple(of: 2)
+        guard self.mayHaveClients, hasClients else {
+            let arguments = self.arguments(dataDirectory: self.dataDirectory)
+            return try ChildProcess(self.programs.dqlite, arguments, output: self.log)
         }
         let journal = "\(self.directory).\(self.starts)."
         let settings = NodeWithClients.Settings(
             node: self.number, start: self.starts, port: self.port, members: self.members,
-            dataDirectory: self.directory + "/data", journal: journal, began: self.began, seed: self.seed,
+            dataDirectory: self.dataDirectory, journal: journal, began: self.began, seed: self.seed,
             logLevel: self.logLevel)
         let json = String(decoding: try JSONEncoder().encode(settings), as: UTF8.self)
-        let process = try ChildProcess(CommandLine.arguments[0], ["node-with-clients", json], output: self.log)
+        let process = try ChildProcess(self.programs.torture, ["node-with-clients", json], output: self.log)
         self.journals.append(journal)
         return process
+    }
+
+    /// Whether the clients of the last process that had any have completed an operation on the sets.
+    var hasAcknowledgedOperations: Bool {
+        let operations = self.journals.last.flatMap {
+            try? Journal.entries(TortureChecks.Operation<SetAction>.self, path: $0 + "set.db")
+        }
+        return operations?.contains { $0.outcome == .acknowledged } ?? false
     }
 
     /// Ends the clients in this node's process by restarting it without any.
@@ -138,18 +159,26 @@ actor TortureNode {
     }
 
     /// The number of times that the node noticed that its disk was full.
-    var fullDisks: Int { self.logText.split(separator: "\n").count { $0.contains("The log cannot grow") } }
+    var fullDisks: Int { self.count(ofMessage: "The log cannot grow") }
+
+    /// Returns how often the node's processes have logged a message.
+    func count(ofMessage message: String) -> Int { self.logText.split(separator: "\n").count { $0.contains(message) } }
+
+    /// Whether the Raft log has lost its first segment. A member without data then needs a snapshot from this node.
+    var hasTruncatedLog: Bool {
+        !FileManager.default.fileExists(atPath: self.dataDirectory + "/log/segment-0000000000000001")
+    }
 
     /// Kills the process, and removes its data.
     func wipe() async {
         await self.kill()
         await self.stopping?.kill()
-        try? FileManager.default.removeItem(atPath: self.directory + "/data")
+        try? FileManager.default.removeItem(atPath: self.dataDirectory)
     }
 
     /// The ID of the data directory, in the format of the log messages, or `nil` if the directory has no ID.
     var directoryID: String? {
-        guard let identity = FileManager.default.contents(atPath: self.directory + "/data/identity"),
+        guard let identity = FileManager.default.contents(atPath: self.dataDirectory + "/identity"),
             identity.count >= 32
         else { return nil }
         return String(identity[24..<32].reversed().reduce(0) { $0 << 8 | UInt64($1) }, radix: 16)
@@ -216,4 +245,9 @@ actor TortureNode {
         return self.isDiskFull
             ? "" : "\(self.name) exited unexpectedly (\(exitDescription(status))); its last output:\n\(self.lastOutput)"
     }
+}
+
+extension [TortureNode] {
+    /// The nodes' addresses, as a value for `--members`.
+    var addresses: String { self.map(\.address).joined(separator: ",") }
 }

@@ -16,6 +16,8 @@ struct TortureRun {
         var isVerbose: Bool
         var logLevel: String
         var plantsLostWrites: Bool
+        /// The programs that create the cluster. If there are any, ``UpgradeScenario`` replaces the random faults.
+        var released: Programs?
     }
 
     let settings: Settings
@@ -40,6 +42,7 @@ struct TortureRun {
                 nodes.append(try await self.makeNode(number, &settings))
             }
             for node in nodes { await node.form(with: nodes, self.run.clock.began, seed: settings.seed) }
+            for node in nodes { await node.use(settings.released ?? .current) }
             result = .success(try await self.perform(nodes, settings))
         } catch {
             result = .failure(error)
@@ -90,6 +93,7 @@ struct TortureRun {
         let injector = FaultInjector(
             nodes: nodes, routes: self.routes, client: admin, run: self.run, isVerbose: settings.isVerbose)
         var hostility: Hostility?
+        var faults: [(at: Duration, fault: Fault)] = []
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { await admin.run() }
             group.addTask { await injector.restartExitedNodes() }
@@ -98,7 +102,8 @@ struct TortureRun {
             try await self.waitForVoters(admin)
             let plan = FaultPlan(seed: settings.seed, nodes: settings.nodes, kinds: settings.faults)
             let end = self.run.clock.now + settings.duration
-            await withTaskGroup(of: Void.self) { group in
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                defer { self.run.isOver = true }
                 if settings.hasHostileClient {
                     group.addTask { await self.runHostileClient(nodes, logger) }
                 }
@@ -109,6 +114,15 @@ struct TortureRun {
                         }
                     }
                 }
+                if let released = settings.released {
+                    let client = self.commandLineClient(released, nodes)
+                    group.addTask { await client.run() }
+                    var scenario = UpgradeScenario(
+                        nodes: nodes, released: released, admin: admin, releasedClient: client, run: self.run)
+                    try await scenario.perform(seed: settings.seed)
+                    faults = scenario.faults
+                    return
+                }
                 if settings.hasHostileClient {
                     // Without faults, only the hostile client can delay others or unseat the leader.
                     hostility = await self.observe(admin, for: min(settings.duration / 4, .seconds(30)))
@@ -116,7 +130,7 @@ struct TortureRun {
                 await injector.run(plan, until: end)
                 while self.run.clock.now < end, !Task.isCancelled { await pause(.milliseconds(50)) }
                 await injector.endAllFaults()
-                self.run.isOver = true
+                faults = injector.faults
             }
             try Task.checkCancellation()
             let healed = self.run.clock.now
@@ -141,7 +155,7 @@ struct TortureRun {
         if settings.plantsLostWrites { for workload in self.workloads { workload.plantLostWrite() } }
         var fullDisks = 0
         for node in nodes { fullDisks += await node.fullDisks }
-        var report = await self.report(injector, fullDisks)
+        var report = await self.report(faults, fullDisks)
         report.hostility = hostility
         return report
     }
@@ -190,6 +204,12 @@ struct TortureRun {
         }
     }
 
+    private func commandLineClient(_ programs: Programs, _ nodes: [TortureNode]) -> CommandLineClient {
+        CommandLineClient(
+            number: self.workloads.count * self.settings.clients + 1, programs: programs, members: nodes.addresses,
+            workload: self.workloads.compactMap { $0 as? SetWorkload }[0])
+    }
+
     private func runHostileClient(_ nodes: [TortureNode], _ logger: Logger) async {
         try? await DqliteClient.withClient(
             configuration: self.configuration(nodes, HostileClient.database, .protobuf), logger: logger
@@ -228,11 +248,11 @@ struct TortureRun {
         }
     }
 
-    private func report(_ injector: FaultInjector, _ fullDisks: Int) async -> Report {
+    private func report(_ faults: [(at: Duration, fault: Fault)], _ fullDisks: Int) async -> Report {
         let workloads = self.workloads
         let violations = await onOwnThread { workloads.flatMap { $0.check() } }
         return Report(
-            violations: self.run.violations + violations, workloads: workloads, faults: injector.faults,
+            violations: self.run.violations + violations, workloads: workloads, faults: faults,
             acknowledgments: self.run.acknowledgments, errors: self.run.errors, fullDisks: fullDisks)
     }
 }
