@@ -87,6 +87,11 @@ public struct QueryGeneration: Sendable {
                         throw Mistake(query.nameOffset, "\(place) already has a statement named \(query.name)")
                     }
                     var function = try analyzer.function(for: query, &self.log)
+                    let needed =
+                        ["Migrations"] + function.columns.map(\.type.name) + function.parameters.map(\.type.name)
+                    if let type = query.rowType, needed.contains(type.text) {
+                        throw Mistake(type.offset, "the generated code needs the type \(type.text); rename the row")
+                    }
                     if let type = function.rowType, let columns = rowTypes.updateValue(function.columns, forKey: type) {
                         guard columns == function.columns else {
                             throw Mistake(

@@ -132,6 +132,14 @@ struct StatementAnalysis {
         return (0..<statement.columnCount).map { self.declared($0, statement) }
     }
 
+    /// Returns the indexes of the columns for which the bytecode can produce NULL.
+    func nullableColumns(parameters: [Relation.Field]) -> [Int] {
+        guard let program = self.program else { return [] }
+        let interpreter = Interpreter(program, self.schema, parameters: parameters)
+        guard interpreter.run() else { return [] }
+        return interpreter.columns.indices.filter { interpreter.columns[$0].classes.canBeNull }
+    }
+
     private func column(_ field: Relation.Field) -> Column {
         let canBeNull = field.classes.canBeNull
         if let column = field.origin.typeColumn {

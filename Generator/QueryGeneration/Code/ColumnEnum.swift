@@ -1,6 +1,8 @@
 /// An enum for a column with `CHECK (column IN (…))`.
 struct ColumnEnum {
     let name: String
+    /// Whether the CHECK continues with an alternative other than NULL.
+    let allowsOtherValues: Bool
     private let rawType: String
     /// The cases, with their values as Swift literals.
     private let cases: [(name: String, value: String)]
@@ -17,6 +19,13 @@ struct ColumnEnum {
             throw Mistake(setting.offset, "\(setting.table).\(setting.column) needs CHECK (\(setting.column) IN (…))")
         }
         let list = start + 5..<sql.end(from: start + 5, depth: sql.depths[start] + 2)
+        let depth = sql.depths[start] + 1
+        self.allowsOtherValues = (list.upperBound..<sql.end(from: start + 2, depth: depth)).contains { index in
+            let testsNull =
+                sql.isWord(index + 2, "ISNULL") || (sql.isWord(index + 2, "IS") && sql.isWord(index + 3, "NULL"))
+            return sql.depths[index] == depth && sql.isWord(index, "OR")
+                && !(sql.name(index + 1)?.lowercased() == column && testsNull)
+        }
         let items = list.split { sql.isSymbol($0, ",") }.map(Array.init).filter { !sql.isWord($0[0], "NULL") }
         let texts = items.compactMap { $0.count == 1 && sql.tokens[$0[0]].kind != .word ? sql.name($0[0]) : nil }
         let isText = texts.count == items.count

@@ -24,6 +24,12 @@ extension Schema {
                 }
                 guard setting.kind == .enum else { continue }
                 let new = try ColumnEnum(setting, database)
+                if new.allowsOtherValues {
+                    diagnostics.warning(
+                        file, setting.offset,
+                        "the CHECK of \(setting.table).\(setting.column) allows other values than its list, and "
+                            + "reading them as \(new.name) fails; remove this line, or the OR")
+                }
                 guard let known = enums.first(where: { $0.name == new.name }) else {
                     enums.append(new)
                     continue
@@ -36,7 +42,7 @@ extension Schema {
                 diagnostics.error(file, error.offset, error.message)
             }
         }
-        try self.passOnIDs(database)
+        try self.passOnTypes(database)
         // A stored form changes the storage classes of a column.
         try self.addContents(database)
         return enums
@@ -56,10 +62,10 @@ extension Schema {
         self.columns[index].isID = setting.kind == .id
     }
 
-    /// Gives the type of each ID to the columns that refer to it, directly or through other columns, unless they have
-    /// their own setting.
-    private mutating func passOnIDs(_ database: Database) throws(SQLError) {
-        guard self.columns.contains(where: \.isID) else { return }
+    /// Gives the type of each ID, and of each column with a stored form, to the columns that refer to it, directly or
+    /// through other columns, unless they have their own setting. A reference in another form would match no row.
+    private mutating func passOnTypes(_ database: Database) throws(SQLError) {
+        guard self.columns.contains(where: { $0.isID || $0.type.form != nil }) else { return }
         var references: [(child: Int, parent: Int)] = []
         for table in self.tables where !table.isView && !table.isVirtual {
             let list = "pragma_foreign_key_list(\(Self.quoted(table.name)))"
@@ -74,11 +80,13 @@ extension Schema {
                 }
             }
         }
-        while let (child, parent) = references.first(where: { self.columns[$1].isID && !self.columns[$0].isConfigured })
-        {
+        func inherits(_ child: Column, from parent: Column) -> Bool {
+            !child.isConfigured && (parent.isID || (parent.type.form != nil && child.type.form == nil))
+        }
+        while let (child, parent) = references.first(where: { inherits(self.columns[$0], from: self.columns[$1]) }) {
             self.columns[child].type = self.columns[parent].type
             self.columns[child].isConfigured = true
-            self.columns[child].isID = true
+            self.columns[child].isID = self.columns[parent].isID
         }
     }
 }

@@ -40,7 +40,11 @@ struct QueryAnalyzer {
             let before = analysis.columns(parameters: required.fields, of: statement)
             if before != types { (parameters, types) = (required, before) }
         }
-        let items = ResultItems(SQLText(text))
+        let lists = EmptyLists(sql: SQLText(text), parameters: parameters)
+        for index in lists.nullableColumns(self.database, self.schema) where index < types.count {
+            types[index].canBeNull = true
+        }
+        let items = ResultItems(lists.sql)
         for (index, isCondition) in items.areConditions.enumerated() where isCondition && index < types.count {
             if types[index].type.classes == .integer { types[index].type = .bool }
         }
