@@ -96,18 +96,10 @@ extension Log {
         // The new cluster has the creation time of the old one. Otherwise, this node would stop when a former member
         // contacts it: see ``Greeter/admit(_:_:)``.
         let cluster = identity.cluster(with: old) ?? .new()
-        if members.count == 1 {
-            new.servers[0].directory = DirectoryID(rawValue: identity.directoryID)
-            new.cluster = cluster.recovered()
-        } else if old.servers == new.servers {
-            // This is a repetition, for example on a copy of the recovered directory.
-            new.cluster = cluster
-        } else {
-            // If several servers are recovered from the same data, they must arrive at the same cluster.
-            let text = members.map { "\($0.id)@\($0.address)" }.sorted().joined(separator: ",")
-            let step = SHA256.hash(Array(text.utf8)).prefix(4).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-            new.cluster = ClusterID(created: cluster.created, number: cluster.number &+ step &+ 1)
-        }
+        if members.count == 1 { new.servers[0].directory = DirectoryID(rawValue: identity.directoryID) }
+        // A repetition on a copy of the recovered directory keeps the ID. Every other recovery needs a new one, even if
+        // it has the same data and the same servers, because the earlier cluster may have stored other entries.
+        new.cluster = members.count > 1 && old.servers == new.servers ? cluster : cluster.recovered()
         // Use a new term, because lost members may have different entries in the last one.
         let term = Term(max(self.hardState.term, status.lastTerm).rawValue + 1)
         try self.save(HardState(term: term))

@@ -78,7 +78,22 @@ struct ReleasedClusterTests {
         }
     }
 
-    enum OtherDirectory: CaseIterable { case empty, copy, recoveredCopy, recoveredAlike }
+    enum OtherDirectory: CaseIterable { case empty, copy, recoveredCopy }
+
+    /// A member of the first recovered cluster must not be accepted by the second, whose entries differ.
+    @Test func eachRecoveryCreatesAnotherCluster() async throws {
+        try await RecordedCluster.with("5f52dc9", "cluster-stopped") { cluster in
+            let servers = try [1, 2].map { DqliteServer(id: $0, address: try #require(cluster.addresses[$0])) }
+            let (path, backup) = (cluster.directory(1), cluster.path + "/backup")
+            try FileManager.default.copyItem(atPath: path, toPath: backup)
+            try await cluster.node(1).recover(servers: servers)
+            let first = try DirectoryReport(dataDirectory: path).cluster
+            try FileManager.default.removeItem(atPath: path)
+            try FileManager.default.moveItem(atPath: backup, toPath: path)
+            try await cluster.node(1).recover(servers: servers)
+            #expect(try DirectoryReport(dataDirectory: path).cluster != first)
+        }
+    }
 
     @Test(arguments: OtherDirectory.allCases)
     func recoveredClusterHasTheGivenServers(other: OtherDirectory) async throws {
@@ -87,14 +102,12 @@ struct ReleasedClusterTests {
             cluster.joins = false
             let servers = try [1, 2].map { DqliteServer(id: $0, address: try #require(cluster.addresses[$0])) }
             try await cluster.node(1).recover(servers: servers)
-            if other != .recoveredAlike { try FileManager.default.removeItem(atPath: cluster.directory(2)) }
+            try FileManager.default.removeItem(atPath: cluster.directory(2))
             if other == .copy || other == .recoveredCopy {
                 try FileManager.default.copyItem(atPath: cluster.directory(1), toPath: cluster.directory(2))
                 try FileManager.default.removeItem(atPath: cluster.directory(2) + "/identity")
             }
-            if other == .recoveredCopy || other == .recoveredAlike {
-                try await cluster.node(2).recover(servers: servers)
-            }
+            if other == .recoveredCopy { try await cluster.node(2).recover(servers: servers) }
             try await cluster.run([1, 2]) { nodes in
                 try await cluster.checkRows(on: nodes)
                 #expect(nodes.allSatisfy { $0.status?.servers == servers })
