@@ -410,9 +410,10 @@ public final class Engine: Sendable {
     /// It does no harm if the file is missing after a crash. The first transaction on a blank database writes its first
     /// page, so applying it without the file has the same result.
     private func removeIfBlank(_ key: DatabaseKey, _ state: inout State) {
-        guard let database = state.databases[key]?.database, database.isBlank, Self.closeIfComplete(key, &state) else {
-            return
-        }
+        guard let open = state.databases[key], open.sessions == 0, open.database.isBlank else { return }
+        let database = open.database
+        // The thread that has applied the deletion may still be using the database, and does not call this method.
+        guard Self.closeIfComplete(key, &state) else { return database.retryRemoval() }
         unlink(database.path)
         self.parts.replicator.removed(database.name)
     }

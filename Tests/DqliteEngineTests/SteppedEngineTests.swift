@@ -40,6 +40,37 @@ import Testing
         #expect(sink.now.end == .result(.init(lastInsertRowID: 0, rowsAffected: 0)))
     }
 
+    @Test("the file of a deleted database is removed even if it is in use when its last checkpoint ends")
+    func removalIsRetried() throws {
+        let time = Time()
+        let engine = try TestEngine { $0.time = { time.now } }
+        defer { engine.engine.abandon() }
+        engine.log.change { $0.commitsImmediately = false }
+        func settle() {
+            for _ in 0..<5 {
+                engine.runJobs()
+                engine.log.commit()
+                while let job = engine.engine.takeJob(.checkpoints) { job() }
+                time.pass(.milliseconds(200))
+                engine.engine.ring()
+            }
+        }
+        let session = try engine.session()
+        _ = try session.startExec("CREATE TABLE t (a)")
+        settle()
+        session.session.close {}
+        engine.engine.deleteDatabase("test") { _ in }
+        engine.runJobs()
+        // A thread that has reported the commit keeps the batch until it returns.
+        let completions = Mutex(engine.log.now.pending)
+        settle()
+        #expect(engine.hasFile("test"))
+        completions.withLock { $0 = [] }
+        settle()
+        #expect(!engine.hasFile("test"))
+        #expect(engine.engine.openDatabaseCount == 0)
+    }
+
     @Test("only unused read connections close")
     func unusedConnectionsClose() throws {
         let time = Time()

@@ -26,6 +26,8 @@ struct CheckpointState {
     var isFailing = false
     /// Whether the engine has reported that the file was removed.
     var isFileRemoved = false
+    /// Whether the database was deleted, but was in use when the engine tried to remove its file.
+    var awaitsRemoval = false
 
     /// The progress that the log has recorded.
     var progress: CheckpointProgress {

@@ -47,7 +47,14 @@ extension Database {
     /// The usual pause after a checkpoint that made no progress.
     private static let pause = Duration.milliseconds(100)
 
+    /// Lets the engine try again to remove the file of a deleted database.
+    func retryRemoval() {
+        self.state.withLock { $0.checkpoint.awaitsRemoval = true }
+        self.setAlarm(at: self.parts.clock.now + Self.pause)
+    }
+
     func checkpointAlarm(now: Instant) {
+        if self.state.withLock({ exchange(&$0.checkpoint.awaitsRemoval, with: false) }) { self.checkpointed() }
         let (begins, alarm) = self.state.withLock { state -> (Bool, Instant?) in
             let begins = state.checkpoint.begin(isDue: state.checkpoint.holdsWriters, now: now)
             guard !begins, let deadline = state.checkpoint.idleDeadline, !state.checkpoint.isScheduled else {
