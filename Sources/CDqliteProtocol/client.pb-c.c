@@ -1222,6 +1222,96 @@ void   dqlite__servers_response__free_unpacked
   assert(message->base.descriptor == &dqlite__servers_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__copy_report__init
+                     (Dqlite__CopyReport         *message)
+{
+  static const Dqlite__CopyReport init_value = DQLITE__COPY_REPORT__INIT;
+  *message = init_value;
+}
+size_t dqlite__copy_report__get_packed_size
+                     (const Dqlite__CopyReport *message)
+{
+  assert(message->base.descriptor == &dqlite__copy_report__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__copy_report__pack
+                     (const Dqlite__CopyReport *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__copy_report__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__copy_report__pack_to_buffer
+                     (const Dqlite__CopyReport *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__copy_report__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__CopyReport *
+       dqlite__copy_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__CopyReport *)
+     protobuf_c_message_unpack (&dqlite__copy_report__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__copy_report__free_unpacked
+                     (Dqlite__CopyReport *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__copy_report__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__database_digest__init
+                     (Dqlite__DatabaseDigest         *message)
+{
+  static const Dqlite__DatabaseDigest init_value = DQLITE__DATABASE_DIGEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__database_digest__get_packed_size
+                     (const Dqlite__DatabaseDigest *message)
+{
+  assert(message->base.descriptor == &dqlite__database_digest__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__database_digest__pack
+                     (const Dqlite__DatabaseDigest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__database_digest__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__database_digest__pack_to_buffer
+                     (const Dqlite__DatabaseDigest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__database_digest__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__DatabaseDigest *
+       dqlite__database_digest__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__DatabaseDigest *)
+     protobuf_c_message_unpack (&dqlite__database_digest__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__database_digest__free_unpacked
+                     (Dqlite__DatabaseDigest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__database_digest__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__database_response__init
                      (Dqlite__DatabaseResponse         *message)
 {
@@ -2423,7 +2513,7 @@ const ProtobufCMessageDescriptor dqlite__delete_database_request__descriptor =
   (ProtobufCMessageInit) dqlite__delete_database_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[5] =
 {
   {
     "format",
@@ -2449,15 +2539,54 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "reports_copy",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ClusterRequest, reports_copy),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "copy_index",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ClusterRequest, copy_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "reads_pages",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ClusterRequest, reads_pages),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__cluster_request__field_indices_by_name[] = {
+  3,   /* field[3] = copy_index */
   0,   /* field[0] = format */
   1,   /* field[1] = raise_version */
+  4,   /* field[4] = reads_pages */
+  2,   /* field[2] = reports_copy */
 };
 static const ProtobufCIntRange dqlite__cluster_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
 {
@@ -2467,7 +2596,7 @@ const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
   "Dqlite__ClusterRequest",
   "dqlite",
   sizeof(Dqlite__ClusterRequest),
-  2,
+  5,
   dqlite__cluster_request__field_descriptors,
   dqlite__cluster_request__field_indices_by_name,
   1,  dqlite__cluster_request__number_ranges,
@@ -2856,7 +2985,7 @@ const ProtobufCMessageDescriptor dqlite__server__descriptor =
   (ProtobufCMessageInit) dqlite__server__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[3] =
 {
   {
     "servers",
@@ -2882,15 +3011,28 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "copies",
+    3,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__ServersResponse, n_copies),
+    offsetof(Dqlite__ServersResponse, copies),
+    &dqlite__copy_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__servers_response__field_indices_by_name[] = {
+  2,   /* field[2] = copies */
   0,   /* field[0] = servers */
   1,   /* field[1] = version */
 };
 static const ProtobufCIntRange dqlite__servers_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
 {
@@ -2900,11 +3042,152 @@ const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
   "Dqlite__ServersResponse",
   "dqlite",
   sizeof(Dqlite__ServersResponse),
-  2,
+  3,
   dqlite__servers_response__field_descriptors,
   dqlite__servers_response__field_indices_by_name,
   1,  dqlite__servers_response__number_ranges,
   (ProtobufCMessageInit) dqlite__servers_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__copy_report__field_descriptors[4] =
+{
+  {
+    "server_id",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CopyReport, server_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_number",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CopyReport, cluster_number),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "index",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CopyReport, index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "databases",
+    4,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__CopyReport, n_databases),
+    offsetof(Dqlite__CopyReport, databases),
+    &dqlite__database_digest__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__copy_report__field_indices_by_name[] = {
+  1,   /* field[1] = cluster_number */
+  3,   /* field[3] = databases */
+  2,   /* field[2] = index */
+  0,   /* field[0] = server_id */
+};
+static const ProtobufCIntRange dqlite__copy_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 4 }
+};
+const ProtobufCMessageDescriptor dqlite__copy_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.CopyReport",
+  "CopyReport",
+  "Dqlite__CopyReport",
+  "dqlite",
+  sizeof(Dqlite__CopyReport),
+  4,
+  dqlite__copy_report__field_descriptors,
+  dqlite__copy_report__field_indices_by_name,
+  1,  dqlite__copy_report__number_ranges,
+  (ProtobufCMessageInit) dqlite__copy_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__database_digest__field_descriptors[3] =
+{
+  {
+    "name",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseDigest, name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "digest",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseDigest, digest),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "damage",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseDigest, damage),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__database_digest__field_indices_by_name[] = {
+  2,   /* field[2] = damage */
+  1,   /* field[1] = digest */
+  0,   /* field[0] = name */
+};
+static const ProtobufCIntRange dqlite__database_digest__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor dqlite__database_digest__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.DatabaseDigest",
+  "DatabaseDigest",
+  "Dqlite__DatabaseDigest",
+  "dqlite",
+  sizeof(Dqlite__DatabaseDigest),
+  3,
+  dqlite__database_digest__field_descriptors,
+  dqlite__database_digest__field_indices_by_name,
+  1,  dqlite__database_digest__number_ranges,
+  (ProtobufCMessageInit) dqlite__database_digest__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[1] =

@@ -2228,7 +2228,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_chunk__descriptor =
   (ProtobufCMessageInit) dqlite__snapshot_chunk__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__snapshot_file_end__field_descriptors[1] =
+static const ProtobufCFieldDescriptor dqlite__snapshot_file_end__field_descriptors[2] =
 {
   {
     "intent",
@@ -2242,14 +2242,27 @@ static const ProtobufCFieldDescriptor dqlite__snapshot_file_end__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "digest",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SnapshotFileEnd, digest),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__snapshot_file_end__field_indices_by_name[] = {
+  1,   /* field[1] = digest */
   0,   /* field[0] = intent */
 };
 static const ProtobufCIntRange dqlite__snapshot_file_end__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 1 }
+  { 0, 2 }
 };
 const ProtobufCMessageDescriptor dqlite__snapshot_file_end__descriptor =
 {
@@ -2259,7 +2272,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_file_end__descriptor =
   "Dqlite__SnapshotFileEnd",
   "dqlite",
   sizeof(Dqlite__SnapshotFileEnd),
-  1,
+  2,
   dqlite__snapshot_file_end__field_descriptors,
   dqlite__snapshot_file_end__field_indices_by_name,
   1,  dqlite__snapshot_file_end__number_ranges,

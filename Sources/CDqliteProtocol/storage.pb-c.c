@@ -232,6 +232,51 @@ void   dqlite__checkpointed_file__free_unpacked
   assert(message->base.descriptor == &dqlite__checkpointed_file__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__stored_digest__init
+                     (Dqlite__StoredDigest         *message)
+{
+  static const Dqlite__StoredDigest init_value = DQLITE__STORED_DIGEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__stored_digest__get_packed_size
+                     (const Dqlite__StoredDigest *message)
+{
+  assert(message->base.descriptor == &dqlite__stored_digest__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__stored_digest__pack
+                     (const Dqlite__StoredDigest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__stored_digest__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__stored_digest__pack_to_buffer
+                     (const Dqlite__StoredDigest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__stored_digest__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__StoredDigest *
+       dqlite__stored_digest__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__StoredDigest *)
+     protobuf_c_message_unpack (&dqlite__stored_digest__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__stored_digest__free_unpacked
+                     (Dqlite__StoredDigest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__stored_digest__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__configuration_record__init
                      (Dqlite__ConfigurationRecord         *message)
 {
@@ -898,6 +943,44 @@ const ProtobufCMessageDescriptor dqlite__checkpointed_file__descriptor =
   dqlite__checkpointed_file__field_indices_by_name,
   1,  dqlite__checkpointed_file__number_ranges,
   (ProtobufCMessageInit) dqlite__checkpointed_file__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__stored_digest__field_descriptors[1] =
+{
+  {
+    "digest",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StoredDigest, digest),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__stored_digest__field_indices_by_name[] = {
+  0,   /* field[0] = digest */
+};
+static const ProtobufCIntRange dqlite__stored_digest__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__stored_digest__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.StoredDigest",
+  "StoredDigest",
+  "Dqlite__StoredDigest",
+  "dqlite",
+  sizeof(Dqlite__StoredDigest),
+  1,
+  dqlite__stored_digest__field_descriptors,
+  dqlite__stored_digest__field_indices_by_name,
+  1,  dqlite__stored_digest__number_ranges,
+  (ProtobufCMessageInit) dqlite__stored_digest__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__configuration_record__field_descriptors[2] =

@@ -260,20 +260,22 @@ public final class Log: Sendable {
 
     /// Records that a checkpoint is about to write pages of entries up to `index` to a database file. The record is
     /// durable when this method returns.
-    public func beginCheckpoint(of database: String, through index: LogIndex) throws(LogError) {
-        try self.saveCheckpoint(of: database) { $0.intent = max($0.intent, index) }
+    ///
+    /// - Parameter digest: The digest of the database at `index`, or zero if it is not known.
+    public func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64 = 0) throws(LogError) {
+        try self.saveCheckpoint(of: database) { $0.begin(through: index, digest: digest) }
     }
 
     /// Records that a database file is synced and contains all entries up to `index`. The record is durable when this
     /// method returns.
     ///
-    /// - Parameter needsFile: See ``CheckpointProgress/needsFile``.
-    public func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(LogError) {
-        try self.saveCheckpoint(of: database) { progress in
-            progress.needsFile = needsFile
-            progress.done = max(progress.done, index)
-            progress.intent = max(progress.intent, progress.done)
-        }
+    /// - Parameters:
+    ///   - needsFile: See ``CheckpointProgress/needsFile``.
+    ///   - digest: The digest of the database at `index`, or zero if it is not known.
+    public func endCheckpoint(
+        of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64 = 0
+    ) throws(LogError) {
+        try self.saveCheckpoint(of: database) { $0.end(at: index, needsFile: needsFile, digest: digest) }
     }
 
     /// Removes the checkpoint progress of a database that no longer exists, once the log has no entries that the

@@ -38,10 +38,13 @@ struct Record: Sendable {
             }
         case .checkpoint(let name, let progress):
             let body = CheckpointRecord(name: name, intent: progress.intent.rawValue, done: progress.done.rawValue)
-            bodySize = Self.checkpointSize(name) - Self.headerSize - (progress.needsFile ? 0 : 8)
+            let hasFile = progress.needsFile || progress.digest != 0
+            bodySize = Self.checkpointSize(name) - Self.headerSize - (hasFile ? 0 : 16)
             self.head = Self.head(bodySize: bodySize) { writer in
                 body.encodeDqlite(into: &writer, revision: 0)
-                if progress.needsFile { CheckpointedFile(isNeeded: true).encodeDqlite(into: &writer, revision: 0) }
+                guard hasFile else { return }
+                CheckpointedFile(isNeeded: progress.needsFile).encodeDqlite(into: &writer, revision: 0)
+                StoredDigest(digest: progress.digest).encodeDqlite(into: &writer, revision: 0)
             }
         case .cut(let index, let term):
             let body = CutRecord(lastIndex: index.rawValue, lastTerm: term.rawValue)
@@ -70,7 +73,7 @@ struct Record: Sendable {
 
     /// Returns the largest size of a database's checkpoint record in a segment, in bytes.
     static func checkpointSize(_ database: String) -> Int {
-        Self.headerSize + roundedUpToWord(database.utf8.count + 1) + 24
+        Self.headerSize + roundedUpToWord(database.utf8.count + 1) + 32
     }
 
     /// Returns the size of a configuration record in a segment, in bytes.

@@ -87,8 +87,9 @@ extension SegmentCursor.ValidRecord {
         case .checkpoint:
             let record = try CheckpointRecord(dqlite: &reader, revision: 0)
             let needsFile = reader.isAtEnd ? false : try CheckpointedFile(dqlite: &reader, revision: 0).isNeeded
+            let digest = reader.isAtEnd ? 0 : try StoredDigest(dqlite: &reader, revision: 0).digest
             let progress = CheckpointProgress(
-                intent: LogIndex(record.intent), done: LogIndex(record.done), needsFile: needsFile)
+                intent: LogIndex(record.intent), done: LogIndex(record.done), needsFile: needsFile, digest: digest)
             return .checkpoint(database: record.name, progress)
         case .cut:
             let record = try CutRecord(dqlite: &reader, revision: 0)

@@ -7,10 +7,29 @@ public struct CheckpointProgress: Hashable, Sendable {
     /// Whether the file has content, so that it is lost if it is missing. The file of an empty or deleted database may
     /// be removed at any time.
     public var needsFile: Bool
+    /// The digest of the database after the entry at ``intent``, or zero if it is not known.
+    package var digest: UInt64 = 0
 
     public init(intent: LogIndex = .zero, done: LogIndex = .zero, needsFile: Bool = false) {
         self.intent = intent
         self.done = done
         self.needsFile = needsFile
+    }
+
+    package init(intent: LogIndex, done: LogIndex, needsFile: Bool = false, digest: UInt64) {
+        self.init(intent: intent, done: done, needsFile: needsFile)
+        self.digest = digest
+    }
+
+    /// Records that a checkpoint is about to write pages of entries up to `index`.
+    package mutating func begin(through index: LogIndex, digest: UInt64) {
+        if index > self.intent { (self.intent, self.digest) = (index, digest) }
+    }
+
+    /// Records that the file is synced and contains all entries up to `index`.
+    package mutating func end(at index: LogIndex, needsFile: Bool, digest: UInt64) {
+        self.needsFile = needsFile
+        self.done = max(self.done, index)
+        if index >= self.intent { (self.intent, self.digest) = (index, digest) }
     }
 }

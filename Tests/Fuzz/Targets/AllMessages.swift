@@ -90,4 +90,7 @@ public let allMessages: [any WireMessage.Type] = [
     DeleteDatabaseRequest.self,
     CheckpointedFile.self,
     VersionedConfiguration.self,
+    CopyReport.self,
+    DatabaseDigest.self,
+    StoredDigest.self,
 ]

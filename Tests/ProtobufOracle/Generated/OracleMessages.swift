@@ -262,4 +262,13 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("VersionedConfiguration", Dqlite_VersionedConfiguration.self) {
         UnsafeMutableRawPointer(dqlite__versioned_configuration__unpack(nil, $0, $1))
     },
+    OracleMessage("CopyReport", Dqlite_CopyReport.self) {
+        UnsafeMutableRawPointer(dqlite__copy_report__unpack(nil, $0, $1))
+    },
+    OracleMessage("DatabaseDigest", Dqlite_DatabaseDigest.self) {
+        UnsafeMutableRawPointer(dqlite__database_digest__unpack(nil, $0, $1))
+    },
+    OracleMessage("StoredDigest", Dqlite_StoredDigest.self) {
+        UnsafeMutableRawPointer(dqlite__stored_digest__unpack(nil, $0, $1))
+    },
 ]

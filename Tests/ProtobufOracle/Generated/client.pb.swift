@@ -348,6 +348,12 @@ public nonisolated struct Dqlite_ClusterRequest: Sendable {
 
   public var raiseVersion: Bool = false
 
+  public var reportsCopy: Bool = false
+
+  public var copyIndex: UInt64 = 0
+
+  public var readsPages: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -469,6 +475,42 @@ public nonisolated struct Dqlite_ServersResponse: Sendable {
   public var servers: [Dqlite_Server] = []
 
   public var version: UInt64 = 0
+
+  public var copies: [Dqlite_CopyReport] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_CopyReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var serverID: UInt64 = 0
+
+  public var clusterNumber: UInt64 = 0
+
+  public var index: UInt64 = 0
+
+  public var databases: [Dqlite_DatabaseDigest] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_DatabaseDigest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var name: String = String()
+
+  public var digest: UInt64 = 0
+
+  public var damage: String = String()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1186,7 +1228,7 @@ nonisolated extension Dqlite_DeleteDatabaseRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ClusterRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0\u{3}reports_copy\0\u{3}copy_index\0\u{3}reads_pages\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1196,6 +1238,9 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.format) }()
       case 2: try { try decoder.decodeSingularBoolField(value: &self.raiseVersion) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.reportsCopy) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.copyIndex) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.readsPages) }()
       default: break
       }
     }
@@ -1208,12 +1253,24 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.raiseVersion != false {
       try visitor.visitSingularBoolField(value: self.raiseVersion, fieldNumber: 2)
     }
+    if self.reportsCopy != false {
+      try visitor.visitSingularBoolField(value: self.reportsCopy, fieldNumber: 3)
+    }
+    if self.copyIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.copyIndex, fieldNumber: 4)
+    }
+    if self.readsPages != false {
+      try visitor.visitSingularBoolField(value: self.readsPages, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ClusterRequest, rhs: Dqlite_ClusterRequest) -> Bool {
     if lhs.format != rhs.format {return false}
     if lhs.raiseVersion != rhs.raiseVersion {return false}
+    if lhs.reportsCopy != rhs.reportsCopy {return false}
+    if lhs.copyIndex != rhs.copyIndex {return false}
+    if lhs.readsPages != rhs.readsPages {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1491,7 +1548,7 @@ nonisolated extension Dqlite_Server: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ServersResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0\u{1}copies\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1501,6 +1558,7 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.servers) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.copies) }()
       default: break
       }
     }
@@ -1513,12 +1571,101 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
     if self.version != 0 {
       try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 2)
     }
+    if !self.copies.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.copies, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ServersResponse, rhs: Dqlite_ServersResponse) -> Bool {
     if lhs.servers != rhs.servers {return false}
     if lhs.version != rhs.version {return false}
+    if lhs.copies != rhs.copies {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_CopyReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".CopyReport"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{3}cluster_number\0\u{1}index\0\u{1}databases\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.serverID) }()
+      case 2: try { try decoder.decodeSingularFixed64Field(value: &self.clusterNumber) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      case 4: try { try decoder.decodeRepeatedMessageField(value: &self.databases) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.serverID != 0 {
+      try visitor.visitSingularUInt64Field(value: self.serverID, fieldNumber: 1)
+    }
+    if self.clusterNumber != 0 {
+      try visitor.visitSingularFixed64Field(value: self.clusterNumber, fieldNumber: 2)
+    }
+    if self.index != 0 {
+      try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 3)
+    }
+    if !self.databases.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.databases, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_CopyReport, rhs: Dqlite_CopyReport) -> Bool {
+    if lhs.serverID != rhs.serverID {return false}
+    if lhs.clusterNumber != rhs.clusterNumber {return false}
+    if lhs.index != rhs.index {return false}
+    if lhs.databases != rhs.databases {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_DatabaseDigest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".DatabaseDigest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}digest\0\u{1}damage\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularFixed64Field(value: &self.digest) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.damage) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    if self.digest != 0 {
+      try visitor.visitSingularFixed64Field(value: self.digest, fieldNumber: 2)
+    }
+    if !self.damage.isEmpty {
+      try visitor.visitSingularStringField(value: self.damage, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_DatabaseDigest, rhs: Dqlite_DatabaseDigest) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs.digest != rhs.digest {return false}
+    if lhs.damage != rhs.damage {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -366,6 +366,8 @@ public nonisolated struct Dqlite_SnapshotFileEnd: Sendable {
 
   public var intent: UInt64 = 0
 
+  public var digest: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1166,7 +1168,7 @@ nonisolated extension Dqlite_SnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_SnapshotFileEnd: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SnapshotFileEnd"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}intent\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}intent\0\u{1}digest\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1175,6 +1177,7 @@ nonisolated extension Dqlite_SnapshotFileEnd: SwiftProtobuf.Message, SwiftProtob
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.intent) }()
+      case 2: try { try decoder.decodeSingularFixed64Field(value: &self.digest) }()
       default: break
       }
     }
@@ -1184,11 +1187,15 @@ nonisolated extension Dqlite_SnapshotFileEnd: SwiftProtobuf.Message, SwiftProtob
     if self.intent != 0 {
       try visitor.visitSingularUInt64Field(value: self.intent, fieldNumber: 1)
     }
+    if self.digest != 0 {
+      try visitor.visitSingularFixed64Field(value: self.digest, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_SnapshotFileEnd, rhs: Dqlite_SnapshotFileEnd) -> Bool {
     if lhs.intent != rhs.intent {return false}
+    if lhs.digest != rhs.digest {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -43,6 +43,8 @@ typedef struct Dqlite__LegacyServerResponse Dqlite__LegacyServerResponse;
 typedef struct Dqlite__WelcomeResponse Dqlite__WelcomeResponse;
 typedef struct Dqlite__Server Dqlite__Server;
 typedef struct Dqlite__ServersResponse Dqlite__ServersResponse;
+typedef struct Dqlite__CopyReport Dqlite__CopyReport;
+typedef struct Dqlite__DatabaseDigest Dqlite__DatabaseDigest;
 typedef struct Dqlite__DatabaseResponse Dqlite__DatabaseResponse;
 typedef struct Dqlite__StatementResponse Dqlite__StatementResponse;
 typedef struct Dqlite__ResultResponse Dqlite__ResultResponse;
@@ -457,10 +459,22 @@ struct  Dqlite__ClusterRequest
    * older than the leader.
    */
   protobuf_c_boolean raise_version;
+  /*
+   * Asks the node for a CopyReport about its own databases. Any node responds.
+   */
+  protobuf_c_boolean reports_copy;
+  /*
+   * The log index for the report, or zero for the newest one. The node waits up to 2 seconds for this index.
+   */
+  uint64_t copy_index;
+  /*
+   * Whether the node reads and verifies all pages of its files before the report.
+   */
+  protobuf_c_boolean reads_pages;
 };
 #define DQLITE__CLUSTER_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_request__descriptor) \
-    , 0, 0 }
+    , 0, 0, 0, 0, 0 }
 
 
 /*
@@ -633,10 +647,68 @@ struct  Dqlite__ServersResponse
    * The version of the cluster, if the request has set `raise_version`. Zero if the node is too old to raise it.
    */
   uint64_t version;
+  /*
+   * One report if the request has set `reports_copy`. None if the node is too old for it.
+   */
+  size_t n_copies;
+  Dqlite__CopyReport **copies;
 };
 #define DQLITE__SERVERS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__servers_response__descriptor) \
-    , 0,NULL, 0 }
+    , 0,NULL, 0, 0,NULL }
+
+
+/*
+ * The databases of one node at a log index. All members have the same digests at the same index.
+ */
+struct  Dqlite__CopyReport
+{
+  ProtobufCMessage base;
+  /*
+   * Raft ID of the node.
+   */
+  uint64_t server_id;
+  /*
+   * Random number that identifies the node's cluster.
+   */
+  uint64_t cluster_number;
+  /*
+   * The log index. Zero if the node does not know its state at the requested index; it then lists only damage.
+   */
+  uint64_t index;
+  /*
+   * The databases, except for empty and deleted ones.
+   */
+  size_t n_databases;
+  Dqlite__DatabaseDigest **databases;
+};
+#define DQLITE__COPY_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__copy_report__descriptor) \
+    , 0, 0, 0, 0,NULL }
+
+
+/*
+ * The digest of a database, or the reason why it has none.
+ */
+struct  Dqlite__DatabaseDigest
+{
+  ProtobufCMessage base;
+  /*
+   * Name of the database.
+   */
+  char *name;
+  /*
+   * Combines the checksums of all pages. Zero if the database is damaged.
+   */
+  uint64_t digest;
+  /*
+   * A human-readable description of the damage, or empty.
+   */
+  char *damage;
+};
+#define DQLITE__DATABASE_DIGEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__database_digest__descriptor) \
+    , (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string }
 
 
 /*
@@ -1324,6 +1396,44 @@ Dqlite__ServersResponse *
 void   dqlite__servers_response__free_unpacked
                      (Dqlite__ServersResponse *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__CopyReport methods */
+void   dqlite__copy_report__init
+                     (Dqlite__CopyReport         *message);
+size_t dqlite__copy_report__get_packed_size
+                     (const Dqlite__CopyReport   *message);
+size_t dqlite__copy_report__pack
+                     (const Dqlite__CopyReport   *message,
+                      uint8_t             *out);
+size_t dqlite__copy_report__pack_to_buffer
+                     (const Dqlite__CopyReport   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__CopyReport *
+       dqlite__copy_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__copy_report__free_unpacked
+                     (Dqlite__CopyReport *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__DatabaseDigest methods */
+void   dqlite__database_digest__init
+                     (Dqlite__DatabaseDigest         *message);
+size_t dqlite__database_digest__get_packed_size
+                     (const Dqlite__DatabaseDigest   *message);
+size_t dqlite__database_digest__pack
+                     (const Dqlite__DatabaseDigest   *message,
+                      uint8_t             *out);
+size_t dqlite__database_digest__pack_to_buffer
+                     (const Dqlite__DatabaseDigest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__DatabaseDigest *
+       dqlite__database_digest__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__database_digest__free_unpacked
+                     (Dqlite__DatabaseDigest *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__DatabaseResponse methods */
 void   dqlite__database_response__init
                      (Dqlite__DatabaseResponse         *message);
@@ -1559,6 +1669,12 @@ typedef void (*Dqlite__Server_Closure)
 typedef void (*Dqlite__ServersResponse_Closure)
                  (const Dqlite__ServersResponse *message,
                   void *closure_data);
+typedef void (*Dqlite__CopyReport_Closure)
+                 (const Dqlite__CopyReport *message,
+                  void *closure_data);
+typedef void (*Dqlite__DatabaseDigest_Closure)
+                 (const Dqlite__DatabaseDigest *message,
+                  void *closure_data);
 typedef void (*Dqlite__DatabaseResponse_Closure)
                  (const Dqlite__DatabaseResponse *message,
                   void *closure_data);
@@ -1618,6 +1734,8 @@ extern const ProtobufCMessageDescriptor dqlite__legacy_server_response__descript
 extern const ProtobufCMessageDescriptor dqlite__welcome_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__server__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__servers_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__copy_report__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__database_digest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__database_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__statement_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__result_response__descriptor;

@@ -505,10 +505,14 @@ struct  Dqlite__SnapshotFileEnd
    * The highest index whose pages the copy may contain. The sender's log is durable up to this index.
    */
   uint64_t intent;
+  /*
+   * Digest of the database after the entry at `intent`, or zero if it is not known.
+   */
+  uint64_t digest;
 };
 #define DQLITE__SNAPSHOT_FILE_END__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__snapshot_file_end__descriptor) \
-    , 0 }
+    , 0, 0 }
 
 
 /*

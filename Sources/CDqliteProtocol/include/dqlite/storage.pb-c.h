@@ -20,6 +20,7 @@ typedef struct Dqlite__RecordHeader Dqlite__RecordHeader;
 typedef struct Dqlite__EntriesRecord Dqlite__EntriesRecord;
 typedef struct Dqlite__CheckpointRecord Dqlite__CheckpointRecord;
 typedef struct Dqlite__CheckpointedFile Dqlite__CheckpointedFile;
+typedef struct Dqlite__StoredDigest Dqlite__StoredDigest;
 typedef struct Dqlite__ConfigurationRecord Dqlite__ConfigurationRecord;
 typedef struct Dqlite__CutRecord Dqlite__CutRecord;
 typedef struct Dqlite__TermAndVote Dqlite__TermAndVote;
@@ -213,6 +214,23 @@ struct  Dqlite__CheckpointedFile
 };
 #define DQLITE__CHECKPOINTED_FILE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__checkpointed_file__descriptor) \
+    , 0 }
+
+
+/*
+ * Follows a CheckpointedFile in the same log record. Also follows an InstallationRecord in the same file, once for each
+ * of its databases. Older nodes ignore this part, and do not write it.
+ */
+struct  Dqlite__StoredDigest
+{
+  ProtobufCMessage base;
+  /*
+   * Digest of the database after the entry at its `intent`, or zero if it is not known.
+   */
+  uint64_t digest;
+};
+#define DQLITE__STORED_DIGEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__stored_digest__descriptor) \
     , 0 }
 
 
@@ -519,6 +537,25 @@ Dqlite__CheckpointedFile *
 void   dqlite__checkpointed_file__free_unpacked
                      (Dqlite__CheckpointedFile *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__StoredDigest methods */
+void   dqlite__stored_digest__init
+                     (Dqlite__StoredDigest         *message);
+size_t dqlite__stored_digest__get_packed_size
+                     (const Dqlite__StoredDigest   *message);
+size_t dqlite__stored_digest__pack
+                     (const Dqlite__StoredDigest   *message,
+                      uint8_t             *out);
+size_t dqlite__stored_digest__pack_to_buffer
+                     (const Dqlite__StoredDigest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__StoredDigest *
+       dqlite__stored_digest__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__stored_digest__free_unpacked
+                     (Dqlite__StoredDigest *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__ConfigurationRecord methods */
 void   dqlite__configuration_record__init
                      (Dqlite__ConfigurationRecord         *message);
@@ -650,6 +687,9 @@ typedef void (*Dqlite__CheckpointRecord_Closure)
 typedef void (*Dqlite__CheckpointedFile_Closure)
                  (const Dqlite__CheckpointedFile *message,
                   void *closure_data);
+typedef void (*Dqlite__StoredDigest_Closure)
+                 (const Dqlite__StoredDigest *message,
+                  void *closure_data);
 typedef void (*Dqlite__ConfigurationRecord_Closure)
                  (const Dqlite__ConfigurationRecord *message,
                   void *closure_data);
@@ -680,6 +720,7 @@ extern const ProtobufCMessageDescriptor dqlite__record_header__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__entries_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__checkpoint_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__checkpointed_file__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__stored_digest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__configuration_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cut_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__term_and_vote__descriptor;

@@ -10,6 +10,12 @@ public struct ClusterRequest: Hashable, Sendable {
     /// Asks the leader to raise the version of the cluster first. The request fails if a member does not respond, or is
     /// older than the leader.
     public var raiseVersion: Bool = false
+    /// Asks the node for a CopyReport about its own databases. Any node responds.
+    public var reportsCopy: Bool = false
+    /// The log index for the report, or zero for the newest one. The node waits up to 2 seconds for this index.
+    public var copyIndex: UInt64 = 0
+    /// Whether the node reads and verifies all pages of its files before the report.
+    public var readsPages: Bool = false
 
     @inlinable
     public init(format: UInt64 = 0) {
@@ -35,6 +41,15 @@ extension ClusterRequest: DqliteMessage {
         if self.raiseVersion {
             throw WireEncodingError(.protobufOnly, field: "ClusterRequest.raiseVersion")
         }
+        if self.reportsCopy {
+            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.reportsCopy")
+        }
+        if self.copyIndex != 0 {
+            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.copyIndex")
+        }
+        if self.readsPages {
+            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.readsPages")
+        }
         return 8
     }
 
@@ -47,12 +62,18 @@ extension ClusterRequest: DqliteMessage {
     public init(dqlite reader: inout WordReader, revision: UInt8) throws(WireError) {
         self.format = try reader.word()
         self.raiseVersion = false
+        self.reportsCopy = false
+        self.copyIndex = 0
+        self.readsPages = false
     }
 
     @inlinable
     public func reduced(to revision: UInt8) -> Self {
         var message = self
         message.raiseVersion = false
+        message.reportsCopy = false
+        message.copyIndex = 0
+        message.readsPages = false
         return message
     }
 }
@@ -65,6 +86,9 @@ extension ClusterRequest: ProtobufMessage {
         var size = 0
         if self.format != 0 { size &+= 1 &+ varintSize(self.format) }
         if self.raiseVersion { size &+= 2 }
+        if self.reportsCopy { size &+= 2 }
+        if self.copyIndex != 0 { size &+= 1 &+ varintSize(self.copyIndex) }
+        if self.readsPages { size &+= 2 }
         return size
     }
 
@@ -72,6 +96,9 @@ extension ClusterRequest: ProtobufMessage {
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.format != 0 { writer.varint(self.format, key: ProtobufKey.format) }
         if self.raiseVersion { writer.varint(1, key: ProtobufKey.raiseVersion) }
+        if self.reportsCopy { writer.varint(1, key: ProtobufKey.reportsCopy) }
+        if self.copyIndex != 0 { writer.varint(self.copyIndex, key: ProtobufKey.copyIndex) }
+        if self.readsPages { writer.varint(1, key: ProtobufKey.readsPages) }
     }
 
     @inlinable
@@ -81,6 +108,9 @@ extension ClusterRequest: ProtobufMessage {
             switch key {
             case ProtobufKey.format: self.format = try reader.varint()
             case ProtobufKey.raiseVersion: self.raiseVersion = try reader.varint() != 0
+            case ProtobufKey.reportsCopy: self.reportsCopy = try reader.varint() != 0
+            case ProtobufKey.copyIndex: self.copyIndex = try reader.varint()
+            case ProtobufKey.readsPages: self.readsPages = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -92,5 +122,8 @@ extension ClusterRequest {
     public enum ProtobufKey {
         @inlinable public static var format: UInt32 { 8 }
         @inlinable public static var raiseVersion: UInt32 { 16 }
+        @inlinable public static var reportsCopy: UInt32 { 24 }
+        @inlinable public static var copyIndex: UInt32 { 32 }
+        @inlinable public static var readsPages: UInt32 { 40 }
     }
 }

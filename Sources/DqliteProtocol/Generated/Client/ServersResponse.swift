@@ -9,6 +9,8 @@ public struct ServersResponse: Hashable, Sendable {
     public var servers: [Server]
     /// The version of the cluster, if the request has set `raise_version`. Zero if the node is too old to raise it.
     public var version: UInt64 = 0
+    /// One report if the request has set `reports_copy`. None if the node is too old for it.
+    public var copies: [CopyReport] = []
 
     @inlinable
     public init(servers: [Server] = []) {
@@ -33,6 +35,9 @@ extension ServersResponse: DqliteMessage {
         if self.version != 0 {
             throw WireEncodingError(.protobufOnly, field: "ServersResponse.version")
         }
+        if !self.copies.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "ServersResponse.copies")
+        }
         for element in self.servers { size &+= try element.dqliteEncodedSize(revision: revision) }
         return size
     }
@@ -50,6 +55,7 @@ extension ServersResponse: DqliteMessage {
         self.servers.reserveCapacity(serversCount)
         for _ in 0..<serversCount { self.servers.append(try Server(dqlite: &reader, revision: revision)) }
         self.version = 0
+        self.copies = []
     }
 
     @inlinable
@@ -57,6 +63,7 @@ extension ServersResponse: DqliteMessage {
         var message = self
         message.servers = message.servers.map { $0.reduced(to: revision) }
         message.version = 0
+        message.copies = []
         return message
     }
 }
@@ -69,6 +76,7 @@ extension ServersResponse: ProtobufMessage {
         var size = 0
         for element in self.servers { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         if self.version != 0 { size &+= 1 &+ varintSize(self.version) }
+        for element in self.copies { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         return size
     }
 
@@ -76,6 +84,7 @@ extension ServersResponse: ProtobufMessage {
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         for element in self.servers { writer.message(element, key: ProtobufKey.servers) }
         if self.version != 0 { writer.varint(self.version, key: ProtobufKey.version) }
+        for element in self.copies { writer.message(element, key: ProtobufKey.copies) }
     }
 
     @inlinable
@@ -87,6 +96,9 @@ extension ServersResponse: ProtobufMessage {
                 reader.reserveCapacity(of: &self.servers, key: key)
                 self.servers.append(try reader.nestedMessage())
             case ProtobufKey.version: self.version = try reader.varint()
+            case ProtobufKey.copies:
+                reader.reserveCapacity(of: &self.copies, key: key)
+                self.copies.append(try reader.nestedMessage())
             default: try reader.skip(key)
             }
         }
@@ -98,5 +110,6 @@ extension ServersResponse {
     public enum ProtobufKey {
         @inlinable public static var servers: UInt32 { 10 }
         @inlinable public static var version: UInt32 { 16 }
+        @inlinable public static var copies: UInt32 { 26 }
     }
 }

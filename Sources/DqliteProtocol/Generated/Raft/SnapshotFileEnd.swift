@@ -6,6 +6,8 @@ public import DqliteWire
 public struct SnapshotFileEnd: Hashable, Sendable {
     /// The highest index whose pages the copy may contain. The sender's log is durable up to this index.
     public var intent: UInt64
+    /// Digest of the database after the entry at `intent`, or zero if it is not known.
+    public var digest: UInt64 = 0
 
     @inlinable
     public init(intent: UInt64 = 0) {
@@ -24,7 +26,7 @@ extension SnapshotFileEnd: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        24
+        32
     }
 
     @inlinable
@@ -32,6 +34,7 @@ extension SnapshotFileEnd: DqliteMessage {
         writer.word(67)
         let header = writer.openLength()
         writer.word(self.intent)
+        writer.word(self.digest)
         writer.closeLength(header)
     }
 
@@ -41,6 +44,7 @@ extension SnapshotFileEnd: DqliteMessage {
         guard try reader.word() & 0xffff == 67 else { throw reader.error(.invalidValue) }
         var header = try reader.part(try reader.length())
         self.intent = try header.word()
+        self.digest = header.isAtEnd ? 0 : try header.word()
     }
 }
 
@@ -51,12 +55,14 @@ extension SnapshotFileEnd: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         if self.intent != 0 { size &+= 1 &+ varintSize(self.intent) }
+        if self.digest != 0 { size &+= 9 }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.intent != 0 { writer.varint(self.intent, key: ProtobufKey.intent) }
+        if self.digest != 0 { writer.fixed64(self.digest, key: ProtobufKey.digest) }
     }
 
     @inlinable
@@ -65,6 +71,7 @@ extension SnapshotFileEnd: ProtobufMessage {
         while let key = try reader.nextKey() {
             switch key {
             case ProtobufKey.intent: self.intent = try reader.varint()
+            case ProtobufKey.digest: self.digest = try reader.fixed64()
             default: try reader.skip(key)
             }
         }
@@ -75,5 +82,6 @@ extension SnapshotFileEnd {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var intent: UInt32 { 8 }
+        @inlinable public static var digest: UInt32 { 17 }
     }
 }
