@@ -29,13 +29,52 @@ struct ClusterOptions: ParsableArguments {
     ) async throws -> Value {
         var logger = Logger(label: "dqlite") { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = .notice
-        let configuration = DqliteClientConfiguration(seeds: self.members.flatMap(\.list), database: database)
+        var configuration = DqliteClientConfiguration(seeds: self.members.flatMap(\.list), database: database)
+        configuration.findsForwardedLeader = true
         do {
             return try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
                 try await client.withConnection { try await body($0) }
             }
         } catch let error as DqliteError {
-            throw DatabaseFailure(error: error)
+            guard error.code == .noLeader else { throw DatabaseFailure(error: error) }
+            let causes = await withTaskGroup(of: String.self) { group in
+                for seed in Set(configuration.seeds) { group.addTask { await seed.diagnosis() } }
+                return await group.reduce(into: [String]()) { $0.append($1) }
+            }
+            throw DatabaseFailure(error: error, causes: causes.sorted())
+        }
+    }
+}
+
+extension DqliteAddress {
+    /// Asks the node at this address for the leader, on a new connection.
+    func askForLeader(in encoding: DqliteConnectionConfiguration.Encoding) async -> Result<DqliteServer?, DqliteError> {
+        var configuration = DqliteConnectionConfiguration(encoding: encoding)
+        (configuration.connectTimeout, configuration.callTimeout) = (.seconds(2), .seconds(2))
+        let logger = Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() }
+        var connection: DqliteConnection?
+        let result: Result<DqliteServer?, DqliteError>
+        do throws(DqliteError) {
+            connection = try await DqliteConnection.connect(to: self, configuration: configuration, logger: logger)
+            result = .success(try await connection?.leader())
+        } catch {
+            result = .failure(error)
+        }
+        await connection?.close()
+        return result
+    }
+
+    /// Describes why the node at this address has not led a client to the leader.
+    fileprivate func diagnosis() async -> String {
+        switch await self.askForLeader(in: .protobuf) {
+        case .success(let leader?): return "\(self) says that the leader is \(leader.address)"
+        case .success(nil): return "\(self) knows no leader"
+        case .failure(let error) where error.code == .connectionClosed:
+            guard case .success = await self.askForLeader(in: .dqlite) else { return "\(self) closes the connection" }
+            return "\(self) is a node of C dqlite, which this command does not support; see \"Move from C dqlite\" in "
+                + "docs/upgrading.md"
+        case .failure(let error):
+            return error.code == .connectFailed ? "\(self) accepts no connection" : "\(self) does not respond"
         }
     }
 }
@@ -53,9 +92,12 @@ struct Addresses: ExpressibleByArgument {
 /// The error of a client, with the messages that users of the command line need.
 struct DatabaseFailure: Error, CustomStringConvertible {
     let error: DqliteError
+    /// The state of each node, if no leader was found.
+    var causes: [String] = []
 
     var description: String {
-        let message = self.error.server?.message ?? self.error.message ?? "\(self.error.code)"
+        var message = self.error.server?.message ?? self.error.message ?? "\(self.error.code)"
+        for cause in self.causes { message += "\n  " + cause }
         return self.error.outcome == .unknown ? message + "; the changes may or may not be committed" : message
     }
 }

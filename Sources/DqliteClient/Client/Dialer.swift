@@ -12,6 +12,8 @@ struct Dialer: Sendable {
     private let localNode: (@Sendable (DqliteAddress) -> (any LocalNode)?)?
     /// Replaces TCP in tests.
     private let open: Open?
+    /// The database that the client opens to recognize the leader at any address, or `nil` if it does not try that.
+    private let probedDatabase: String?
 
     typealias Open = @Sendable (DqliteAddress) async throws(DqliteError) -> ConnectionLink
 
@@ -21,6 +23,7 @@ struct Dialer: Sendable {
     ) {
         self.localNode = localNode
         self.open = open
+        self.probedDatabase = configuration.findsForwardedLeader ? configuration.database : nil
         self.configuration = configuration.connectionConfiguration
         self.maximumIdleConnections = configuration.maximumIdleConnections
         self.eventLoopGroup = eventLoopGroup
@@ -41,11 +44,20 @@ struct Dialer: Sendable {
             to: address, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger)
     }
 
-    /// Asks a node for the address of the leader. Returns `nil` if the node does not know the leader.
-    func leader(on link: ConnectionLink, timeout: Duration) async throws(DqliteError) -> DqliteAddress? {
+    /// Asks the node at an address for the address of the leader. Returns `nil` if the node does not know the leader.
+    func leader(
+        on link: ConnectionLink, to address: DqliteAddress, timeout: Duration
+    ) async throws(DqliteError) -> DqliteAddress? {
         let requester = Requester(link: link, configuration: self.configuration, sessionID: 0)
         let response = try await requester.call(LeaderRequest(), deadline: link.now + TimeAmount(timeout))
-        return DqliteAddress(response.address)
+        let leader = DqliteAddress(response.address)
+        guard let database = self.probedDatabase, leader != nil, leader != address else { return leader }
+        // Only the leader opens a database.
+        let session = Requester(link: link, configuration: self.configuration, sessionID: link.makeSession())
+        let opened = try? await session.call(OpenRequest(name: database), deadline: link.now + TimeAmount(timeout))
+        session.post(CloseSessionRequest())
+        _ = link.endSession()
+        return opened == nil ? leader : address
     }
 }
 

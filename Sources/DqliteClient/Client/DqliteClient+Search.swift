@@ -55,7 +55,7 @@ extension DqliteClient: Service {
                     case .connect(let address):
                         group.addTask { (await self.connect(to: address), address) }
                     case .ask(let address, let link):
-                        group.addTask { (await self.ask(link), address) }
+                        group.addTask { (await self.ask(link, at: address), address) }
                     case .wait(let address, let duration, let number):
                         group.addTask {
                             await self.board.eventLoop.wait(for: duration)
@@ -92,9 +92,10 @@ extension DqliteClient: Service {
         }
     }
 
-    private func ask(_ link: ConnectionLink) async -> LeaderSearch<ConnectionLink>.Event {
+    private func ask(_ link: ConnectionLink, at address: DqliteAddress) async -> LeaderSearch<ConnectionLink>.Event {
         do throws(DqliteError) {
-            return .responded(try await self.dialer.leader(on: link, timeout: self.configuration.probeTimeout))
+            let timeout = self.configuration.probeTimeout
+            return .responded(try await self.dialer.leader(on: link, to: address, timeout: timeout))
         } catch {
             return .failed(error)
         }

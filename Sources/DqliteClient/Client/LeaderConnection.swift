@@ -154,12 +154,12 @@ final class LeaderConnection: Sendable {
     /// - Throws: ``DqliteError`` if the node does not respond in time.
     func isLeading(timeout: Duration) async throws(DqliteError) -> Bool {
         guard self.first.link.encoding == .dqlite else {
-            return try await self.dialer.leader(on: self.first.link, timeout: timeout) == self.address
+            return try await self.dialer.leader(on: self.first.link, to: self.address, timeout: timeout) == self.address
         }
         // On an existing connection, the request would wait for the requests in flight.
         let link = try await self.dialer.connect(to: self.address)
         defer { link.close(DqliteError(.connectionClosed)) }
-        return try await self.dialer.leader(on: link, timeout: timeout) == self.address
+        return try await self.dialer.leader(on: link, to: self.address, timeout: timeout) == self.address
     }
 
     /// Returns the addresses of the cluster's members, according to the leader.

@@ -25,7 +25,7 @@ public final class DqliteConnection: DqliteQueryable {
     let link: ConnectionLink
     let sessionID: UInt64
     let databaseID: UInt32
-    let address: DqliteAddress
+    package let address: DqliteAddress
     let database: String
     let configuration: DqliteConnectionConfiguration
     let eventLoopGroup: any EventLoopGroup
