@@ -115,8 +115,8 @@ public final class DqliteDatabase: Service {
     /// Saves a copy of the database in a file, while clients use the database.
     ///
     /// The copy is an ordinary SQLite database with all changes that were committed before the call. The file appears
-    /// only when it is complete and durable, and then replaces an older one. The copy comes from this node, even if it
-    /// is not the leader.
+    /// only when it is complete and durable and has passed SQLite's integrity check, and then replaces an older one.
+    /// The copy comes from this node, even if it is not the leader.
     ///
     /// The memory that this needs does not depend on the size of the database. Until the call returns, the node also
     /// needs disk space for another copy in its data directory.

@@ -5,6 +5,7 @@ import DqliteNode
 import DqliteProtocol
 import NIOCore
 import NIOPosix
+import Synchronization
 
 /// `dqlite backup`, which saves a copy of a database of a running cluster.
 struct BackupCommand: AsyncParsableCommand {
@@ -13,21 +14,70 @@ struct BackupCommand: AsyncParsableCommand {
         abstract: "Save a copy of a database of a running cluster.",
         discussion: """
             The copy is a SQLite database with all changes that were committed when the command started. The file \
-            appears only when it is complete, and then replaces an older one. Clients can use the database in the \
-            meantime.
+            appears only when it is complete and has passed SQLite's integrity check, and then replaces an older one. \
+            Clients can use the database in the meantime.
             """)
 
     @OptionGroup var database: DatabaseOptions
 
-    @Argument(help: "The file to write.", completion: .file())
+    @Argument(help: "The file to write. It cannot be a symbolic link, a pipe, or a device.", completion: .file())
     var file: String
 
+    @Option(
+        help: ArgumentHelp("Fail if the node makes no progress for this long. (default: 20s)", valueName: "duration"),
+        transform: { text in
+            let format = SettingFormat.positiveDuration
+            guard let duration = format.parse(text) else { throw ValidationError("expected \(format.expectation)") }
+            return duration
+        })
+    var stallTimeout: Duration?
+
+    func validate() throws {
+        guard self.file != "-" else {
+            throw ValidationError("a backup cannot go to standard output, because it is checked first; name a file")
+        }
+    }
+
     func run() async throws {
-        guard let leader = try await self.database.withConnection({ try await $0.leader()?.address }),
-            let host = leader.host, let port = leader.port
-        else { throw DumpError(description: "the cluster has no leader") }
-        let file = try PartialFile(self.file)
-        var size = 0
+        try await cancelingOnSignals { [database, path = self.file, timeout = self.stallTimeout ?? .seconds(20)] in
+            let file = try PartialFile(path)
+            defer { file.discard() }
+            let (address, pages) = try await database.withConnection { connection in
+                // Unlike a dump, a query makes sure that the node has all committed changes.
+                let pages = try await connection.query("PRAGMA page_count").decode(Int.self).collect()
+                return (connection.address, pages.first ?? 0)
+            }
+            let download = Download(database: database.name, address: address, file: file)
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { try await download.run() }
+                // Allow for a disk that copies only 1 MB/s.
+                group.addTask { try await download.watch(timeout: timeout, preparation: .milliseconds(4) * pages) }
+                defer { group.cancelAll() }
+                try await group.next()
+            }
+            try await file.finish()
+        }
+    }
+}
+
+/// The transfer of a database from a node into a file.
+private final class Download: Sendable {
+    private let database: String
+    private let address: DqliteAddress
+    private let file: PartialFile
+    /// The time at which the last bytes were saved, or `nil` if none have arrived.
+    private let progress = Mutex<ContinuousClock.Instant?>(nil)
+
+    init(database: String, address: DqliteAddress, file: PartialFile) {
+        self.database = database
+        self.address = address
+        self.file = file
+    }
+
+    func run() async throws {
+        guard let host = self.address.host, let port = self.address.port else {
+            throw DumpError(description: "\(self.address) is not a TCP address")
+        }
         let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connect(host: host, port: port) { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -36,16 +86,36 @@ struct BackupCommand: AsyncParsableCommand {
             }
         try await channel.executeThenClose { inbound, outbound in
             var request = ByteBuffer(integer: Preface.dqlite, endianness: .little)
-            try request.writeDqliteRequest(DumpRequest(name: self.database.name))
+            try request.writeDqliteRequest(DumpRequest(name: self.database))
             try await outbound.write(request)
             var reader = DumpReader()
+            var size = 0
             for try await bytes in inbound {
                 let content = try reader.receive(bytes)
-                try content.withUnsafeReadableBytes { try file.write($0, at: size) }
+                try content.withUnsafeReadableBytes { try self.file.write($0, at: size) }
                 size += content.readableBytes
-                if reader.remaining == 0 { return try file.finish() }
+                self.progress.withLock { $0 = .now }
+                if reader.remaining == 0 { return }
             }
             throw DumpError(description: "the node has closed the connection before the copy was complete")
         }
+    }
+
+    /// Throws an error when the node has made no progress for `timeout`.
+    ///
+    /// - Parameter preparation: The time that the node may need to copy the database before it sends the first byte.
+    ///   During that time, it only has to respond to other requests.
+    func watch(timeout: Duration, preparation: Duration) async throws {
+        let start = ContinuousClock.now
+        var lastResponse = start
+        while ContinuousClock.now - (self.progress.withLock({ $0 }) ?? lastResponse) < timeout {
+            try await Task.sleep(for: min(timeout / 4, .seconds(1)))
+            if self.progress.withLock({ $0 }) == nil, ContinuousClock.now - start < preparation,
+                case .success = await self.address.askForLeader(in: .protobuf)
+            {
+                lastResponse = .now
+            }
+        }
+        throw DumpError(description: "\(self.address) has made no progress for \(timeout); the backup was not saved")
     }
 }

@@ -15,6 +15,7 @@ extension DataDirectory {
     /// Clusters of format 1 had no secrets, and must start with their old command lines. A converted node therefore
     /// needs no secret until its first start with a secret or on a loopback address.
     func prepare(_ node: Greeter.Node, log: LogConfiguration, logger: Logger) throws -> Greeter.Node {
+        try self.checkHasNoUnfinishedImport()
         try Format1Conversion(directory: self).run(log, logger: logger)
         guard try SnapshotFiles.exists(self.secretExemption) else { return node }
         guard node.needsSecret, node.secret == nil else {

@@ -161,7 +161,7 @@ final class DataDirectory: Sendable {
     }
 
     /// Throws an error if a directory without an identity contains data.
-    private func checkIsNew() throws(DqliteNodeError) {
+    func checkIsNew() throws(DqliteNodeError) {
         if (try? SnapshotFiles.textNames(in: self.log))?.isEmpty == false {
             if self.isJustRecovered { return }
             throw .damage(.dataDirectory, "\(self.identityPath) is missing, although \(self.log) exists")

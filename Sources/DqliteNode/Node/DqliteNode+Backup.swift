@@ -5,8 +5,8 @@ extension DqliteNode {
     /// Saves a copy of a database in a file, while clients use the database.
     ///
     /// The copy is an ordinary SQLite database with all changes that were committed before the call. The file appears
-    /// only when it is complete and durable, and then replaces an older one. Every node of the cluster can save a copy,
-    /// even if it is not the leader.
+    /// only when it is complete and durable and has passed SQLite's integrity check, and then replaces an older one.
+    /// Every node of the cluster can save a copy, even if it is not the leader.
     ///
     /// The memory that this needs does not depend on the size of the database. Until the call returns, the node also
     /// needs disk space for another copy in its data directory.
@@ -17,6 +17,7 @@ extension DqliteNode {
             throw DqliteNodeError(.stopped, "the node is not running")
         }
         let file = try PartialFile(path)
+        defer { file.discard() }
         do {
             try await Self.waitForCommittedChanges(node)
             let (copy, permit) = try await withCheckedThrowingContinuation { continuation in
@@ -34,6 +35,7 @@ extension DqliteNode {
         } catch let error as EngineError {
             throw DqliteNodeError(.engine, error.message)
         }
+        try await file.finish()
     }
 
     /// Waits until the databases of a node contain all changes that were committed before the call.
@@ -59,8 +61,7 @@ extension DqliteNode {
 }
 
 extension DumpSource {
-    /// Copies the bytes from `offset` on to a file, and finishes the file after the last ones. Returns the number of
-    /// bytes.
+    /// Copies the bytes from `offset` on to a file. Returns the number of bytes.
     fileprivate func write(to file: PartialFile, at offset: Int) async throws -> Int {
         try await withCheckedThrowingContinuation { continuation in
             // The closure runs on a thread of the engine, which may wait for the disk.
@@ -69,7 +70,6 @@ extension DumpSource {
                     with: Result {
                         let part = try part.get()
                         try part.withUnsafeBytes { try file.write($0, at: offset) }
-                        if offset + part.count == self.size { try file.finish() }
                         return part.count
                     })
             }

@@ -3,44 +3,31 @@ import DqliteLog
 import DqliteProtocol
 import DqliteRaft
 
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
 extension DqliteNode {
     /// Adds a database to a new data directory. The node becomes the only member of a new cluster, and sends the
     /// database to all nodes that join it.
     ///
-    /// Call this before ``run()``, once for each database. If it fails, use another directory.
+    /// Call this before ``run()``, once for each database. If it fails or the task is canceled, the directory remains
+    /// as it was.
     ///
     /// - Parameters:
     ///   - name: The name of the database.
-    ///   - write: Creates the file at the given path. The file must be in WAL mode and have pages of 4096 bytes.
-    package func importDatabase(_ name: String, write: @escaping @Sendable (String) throws -> Void) async throws {
+    ///   - file: The path of a SQLite database, which does not change.
+    package func importDatabase(_ name: String, from file: String) async throws {
         try self.checkNotRun()
-        try await Self.blocking { [configuration = self.configuration] in
+        try await Self.interruptible { [configuration = self.configuration] interruption in
             do {
                 try Engine.checkFileName(name)
-                let directory = try DataDirectory(path: configuration.dataDirectory)
-                guard try !directory.hasFormat1, try !Format1Conversion(directory: directory).isInterrupted else {
-                    throw DqliteNodeError(.dataDirectory, "the data directory is already in use; import into a new one")
-                }
-                let identity =
-                    try directory.identity()
-                    ?? directory.setIdentity(
-                        nodeID: configuration.id ?? configuration.defaultID, address: configuration.address.description)
-                let log = try Log(directory: directory.log, configuration: configuration.log)
-                defer { log.close() }
-                try log.beginWithoutEntries(identity)
-                // The next start removes this directory if a crash prevents that here.
-                try SnapshotFiles.removeTree(directory.incoming)
-                try SnapshotFiles.makeDirectory(directory.incoming)
-                defer { try? SnapshotFiles.removeTree(directory.incoming) }
-                let path = directory.incoming + "/" + name
-                try write(path)
-                if try !SnapshotFiles.exists(directory.databases) {
-                    try SnapshotFiles.makeDirectory(directory.databases)
-                }
-                try SnapshotFiles.rename(path, to: directory.databases + "/" + name)
-                try SnapshotFiles.syncDirectory(directory.databases)
-                try SnapshotFiles.syncDirectory(directory.path)
-                try log.endCheckpoint(of: name, at: Log.importIndex, needsFile: true)
+                try DatabaseImport(name: name, file: file, configuration: configuration, interruption: interruption)
+                    .run()
             } catch let error as EngineError {
                 throw DqliteNodeError(.engine, error.message)
             } catch let error as LogError {
@@ -52,29 +39,174 @@ extension DqliteNode {
     }
 }
 
+/// The import of one database. It prepares its files in ``DataDirectory/importing``, and then moves them into place.
+private struct DatabaseImport {
+    let name: String
+    let file: String
+    let configuration: DqliteNodeConfiguration
+    let interruption: PlainDatabase.Interruption
+
+    private static var inUse: DqliteNodeError {
+        DqliteNodeError(.dataDirectory, "the data directory is already in use; import into a new one")
+    }
+
+    func run() throws {
+        let path = self.configuration.dataDirectory
+        let hadDirectory = (try? SnapshotFiles.exists(path)) != false
+        let hadLock = (try? SnapshotFiles.exists(path + "/lock")) != false
+        let directory = try DataDirectory(path: path)
+        defer { directory.unlock() }
+        do {
+            guard try !directory.hasFormat1, try !Format1Conversion(directory: directory).isInterrupted else {
+                throw Self.inUse
+            }
+            if let identity = try directory.identity() {
+                try self.add(to: directory, identity)
+            } else {
+                try self.create(directory)
+            }
+        } catch {
+            if !hadLock { unlink(path + "/lock") }
+            if !hadDirectory { rmdir(path) }
+            throw error
+        }
+    }
+
+    /// Imports the first database. The directory belongs to a node as soon as it has the identity.
+    private func create(_ directory: DataDirectory) throws {
+        // A killed import may have moved these before it could move the identity.
+        if try SnapshotFiles.exists(directory.importing + "/identity") {
+            for path in [directory.log, directory.databases] { try SnapshotFiles.removeTree(path) }
+        }
+        try directory.checkIsNew()
+        guard (try? SnapshotFiles.textNames(in: directory.log))?.isEmpty != false else { throw Self.inUse }
+        try self.staging(in: directory) { copy in
+            let new = try DataDirectory(path: directory.importing)
+            let identity = try new.setIdentity(
+                nodeID: self.configuration.id ?? self.configuration.defaultID,
+                address: self.configuration.address.description)
+            let log = try Log(directory: new.log, configuration: self.configuration.log)
+            do {
+                defer { log.close() }
+                try self.install(copy, in: new, log, identity)
+            }
+            var moved: [String] = []
+            do {
+                for name in ["/log", "/databases", "/identity"] {
+                    try SnapshotFiles.rename(new.path + name, to: directory.path + name)
+                    moved.append(directory.path + name)
+                    try SnapshotFiles.syncDirectory(directory.path)
+                }
+            } catch {
+                for path in moved.reversed() { try? SnapshotFiles.removeTree(path) }
+                throw error
+            }
+        }
+    }
+
+    /// Imports a database into the directory of a node that has never been a member of a running cluster.
+    private func add(to directory: DataDirectory, _ identity: NodeIdentity) throws {
+        let log = try Log(directory: directory.log, configuration: self.configuration.log)
+        defer { log.close() }
+        guard try log.isPristine ? directory.firstDatabase == nil : log.hasOnlyImports else { throw Self.inUse }
+        if try SnapshotFiles.exists(directory.databases + "/" + self.name) {
+            let isRecorded = log.status.checkpoints[DatabaseKey(self.name)] != nil
+            // A killed import may have left the file without a record.
+            guard try SnapshotFiles.exists(directory.importing), !isRecorded else {
+                // An import that was killed just before it cleaned up has left no copy.
+                if try !SnapshotFiles.exists(directory.importing + "/copy") {
+                    try SnapshotFiles.removeTree(directory.importing)
+                }
+                throw DqliteNodeError(
+                    .dataDirectory,
+                    "the data directory already has a database \"\(self.name)\"; use another name or a new directory")
+            }
+        }
+        try self.staging(in: directory) { try self.install($0, in: directory, log, identity) }
+    }
+
+    /// Calls `body` with the path of a checked copy of the database. No node starts in the directory until this
+    /// returns, even if the process is killed.
+    private func staging(in directory: DataDirectory, _ body: (String) throws -> Void) throws {
+        // If a killed import has left the folder, only a successful one may let the node start.
+        let wasUnfinished = try SnapshotFiles.exists(directory.importing)
+        func empty() throws {
+            for name in try SnapshotFiles.textNames(in: directory.importing) {
+                try SnapshotFiles.removeTree(directory.importing + "/" + name)
+            }
+        }
+        if wasUnfinished { try empty() } else { try SnapshotFiles.makeDirectory(directory.importing) }
+        do {
+            try SnapshotFiles.syncDirectory(directory.path)
+            let copy = directory.importing + "/copy"
+            do throws(EngineError) {
+                try PlainDatabase.convert(self.file, to: copy, interruption: self.interruption)
+            } catch {
+                throw DqliteNodeError(.engine, "cannot import \(self.file): \(error.message)")
+            }
+            if self.interruption.isRequested { throw CancellationError() }
+            try body(copy)
+        } catch {
+            try? empty()
+            if !wasUnfinished { rmdir(directory.importing) }
+            throw error
+        }
+        try SnapshotFiles.removeTree(directory.importing)
+        try SnapshotFiles.syncDirectory(directory.path)
+    }
+
+    /// Moves a file to the databases of a directory, and records it in the log.
+    private func install(_ copy: String, in directory: DataDirectory, _ log: Log, _ identity: NodeIdentity) throws {
+        let path = directory.databases + "/" + self.name
+        if try !SnapshotFiles.exists(directory.databases) { try SnapshotFiles.makeDirectory(directory.databases) }
+        try SnapshotFiles.rename(copy, to: path)
+        do {
+            try SnapshotFiles.syncDirectory(directory.databases)
+            try SnapshotFiles.syncDirectory(directory.path)
+            if log.isPristine { try log.beginWithoutEntries(identity) }
+            try log.endCheckpoint(of: self.name, at: Log.importIndex, needsFile: true)
+        } catch {
+            unlink(path)
+            throw error
+        }
+    }
+}
+
+extension DataDirectory {
+    /// The path of the folder that exists while an import is unfinished.
+    fileprivate var importing: String { self.path + "/importing" }
+
+    /// Throws an error if an import was killed, because the node would serve clients without that database.
+    func checkHasNoUnfinishedImport() throws {
+        guard try SnapshotFiles.exists(self.importing) else { return }
+        throw DqliteNodeError(
+            .dataDirectory,
+            "an import into \(self.path) did not finish; run \"dqlite import\" again, or use another data directory")
+    }
+}
+
 extension Log {
     /// The index up to which the log of a node with imported databases has no entries. Nodes that join its cluster
     /// therefore need a snapshot, which contains the databases.
     static var importIndex: LogIndex { LogIndex(1) }
 
     /// Prepares a new log as if the node had created a cluster and then removed the first entry.
-    ///
-    /// - Throws: An error if the log may have entries that the imported databases lack.
     fileprivate func beginWithoutEntries(_ identity: NodeIdentity) throws {
-        if self.isPristine {
-            let server = Configuration.Server(
-                id: NodeID(identity.nodeID), address: identity.address, role: .voter,
-                directory: DirectoryID(rawValue: identity.directoryID))
-            let configuration = Configuration(cluster: .new(), servers: [server], version: .newest)
-            try self.save(HardState(term: Term(1)))
-            try self.reset(to: Self.importIndex, term: Term(1))
-            try self.save(StoredConfiguration(index: Self.importIndex, data: configuration.encoded()))
-        }
-        let status = self.status
-        guard status.firstIndex == Self.importIndex.next, status.lastIndex == Self.importIndex,
-            try self.start.configurations.last?.configuration.servers.count == 1
-        else {
-            throw DqliteNodeError(.dataDirectory, "the data directory is already in use; import into a new one")
+        let server = Configuration.Server(
+            id: NodeID(identity.nodeID), address: identity.address, role: .voter,
+            directory: DirectoryID(rawValue: identity.directoryID))
+        let configuration = Configuration(cluster: .new(), servers: [server], version: .newest)
+        try self.save(HardState(term: Term(1)))
+        try self.reset(to: Self.importIndex, term: Term(1))
+        try self.save(StoredConfiguration(index: Self.importIndex, data: configuration.encoded()))
+    }
+
+    /// Whether only imports have written the log, so that it has no entries that another imported database would lack.
+    fileprivate var hasOnlyImports: Bool {
+        get throws {
+            let status = self.status
+            guard status.firstIndex == Self.importIndex.next, status.lastIndex == Self.importIndex else { return false }
+            return try self.start.configurations.last?.configuration.servers.count == 1
         }
     }
 }

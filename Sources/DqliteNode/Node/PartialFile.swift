@@ -8,10 +8,9 @@ import DqliteEngine
     import Darwin
 #endif
 
-/// A file that appears at its path only when it is complete.
+/// A backup that appears at its path only when it is complete and has passed SQLite's integrity check.
 ///
-/// Until then, its name ends with `.partial`. An incomplete file is deleted when the last reference to this instance is
-/// released. The methods block on disk I/O.
+/// Until then, its name ends with `.partial`. The synchronous methods block on disk I/O.
 package final class PartialFile: Sendable {
     private let path: String
     private let temporaryPath: String
@@ -21,8 +20,11 @@ package final class PartialFile: Sendable {
     ///
     /// - Throws: ``DqliteNodeError/Code/backup``, also if the same file is already being written.
     package init(_ path: String) throws(DqliteNodeError) {
+        guard !path.isEmpty else { throw DqliteNodeError(.backup, "the path of the backup is empty") }
         let temporaryPath = path + ".partial"
-        let descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        try Self.checkCanReplace(path)
+        try Self.checkCanReplace(temporaryPath)
+        let descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw Self.failure(path) }
         do throws(DqliteNodeError) {
             // Another writer may have renamed or deleted the file after `open`.
@@ -39,10 +41,10 @@ package final class PartialFile: Sendable {
         self.descriptor = descriptor
     }
 
-    deinit {
-        if Self.isFile(self.descriptor, at: self.temporaryPath) { unlink(self.temporaryPath) }
-        close(self.descriptor)
-    }
+    deinit { close(self.descriptor) }
+
+    /// Deletes the file if it is incomplete. Call this in any case.
+    package func discard() { if Self.isFile(self.descriptor, at: self.temporaryPath) { unlink(self.temporaryPath) } }
 
     /// Throws an error if a file of `size` bytes would fill the disk.
     func checkSpace(for size: Int) throws(DqliteNodeError) {
@@ -57,13 +59,47 @@ package final class PartialFile: Sendable {
         }
     }
 
-    /// Makes the content durable, and moves the file to its path, where it replaces an older file.
-    package func finish() throws(DqliteNodeError) {
-        try Self.perform { () throws(SnapshotError) in
-            try SnapshotFiles.sync(self.descriptor, path: self.path)
-            try SnapshotFiles.rename(self.temporaryPath, to: self.path)
-            let parent = self.path.lastIndex(of: "/").map { String(self.path[...$0]) } ?? "."
-            try SnapshotFiles.syncDirectory(parent)
+    /// Checks the content, makes it durable, and moves the file to its path, where it replaces an older file.
+    ///
+    /// - Throws: ``DqliteNodeError``, or `CancellationError` if the task is canceled.
+    package func finish() async throws {
+        try await DqliteNode.interruptible { interruption in
+            do throws(EngineError) {
+                try PlainDatabase.check(self.temporaryPath, interruption: interruption)
+            } catch {
+                throw DqliteNodeError(
+                    .backup, "the copy has failed its check, so \(self.path) was not written: \(error.message)")
+            }
+            try Self.perform { () throws(SnapshotError) in try SnapshotFiles.sync(self.descriptor, path: self.path) }
+            try Self.checkCanReplace(self.path)
+            if interruption.isRequested { throw CancellationError() }
+            try Self.perform { () throws(SnapshotError) in
+                try SnapshotFiles.rename(self.temporaryPath, to: self.path)
+                let parent = self.path.lastIndex(of: "/").map { String(self.path[...$0]) } ?? "."
+                try SnapshotFiles.syncDirectory(parent)
+            }
+        }
+    }
+
+    /// Throws an error if a new file at a path would destroy something else than a file, or if SQLite would combine it
+    /// with the changes of an older database.
+    private static func checkCanReplace(_ path: String) throws(DqliteNodeError) {
+        var status = stat()
+        if lstat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG {
+            let kind =
+                switch status.st_mode & S_IFMT {
+                case S_IFLNK: "a symbolic link"
+                case S_IFDIR: "a directory"
+                default: "a pipe, a socket, or a device"
+                }
+            throw DqliteNodeError(.backup, "cannot write \(path): it is \(kind); use the path of a regular file")
+        }
+        // A program that only reads a backup leaves an empty WAL.
+        for other in [path + "-wal", path + "-journal"] where PlainDatabase.size(ofFile: other) ?? 0 > 0 {
+            throw DqliteNodeError(
+                .backup,
+                "cannot write \(path): SQLite would apply \(other) to it, which belongs to an older database; use "
+                    + "another path, or move that file away together with its database")
         }
     }
 
@@ -80,5 +116,22 @@ package final class PartialFile: Sendable {
         var (own, current) = (stat(), stat())
         return fstat(descriptor, &own) == 0 && lstat(path, &current) == 0 && own.st_ino == current.st_ino
             && own.st_dev == current.st_dev
+    }
+}
+
+extension DqliteNode {
+    /// Runs a blocking closure on another thread, and interrupts its statements if the task is canceled.
+    static func interruptible(_ body: @escaping @Sendable (PlainDatabase.Interruption) throws -> Void) async throws {
+        let interruption = PlainDatabase.Interruption()
+        try await withTaskCancellationHandler {
+            do {
+                try await Self.blocking { try body(interruption) }
+            } catch {
+                if interruption.isRequested { throw CancellationError() }
+                throw error
+            }
+        } onCancel: {
+            interruption.request()
+        }
     }
 }

@@ -66,7 +66,7 @@ extension SettingFormat where Value == Duration {
             parse: { Quantity.duration($0) }, show: { Quantity.description($0) })
     }
 
-    static var positiveDuration: Self {
+    package static var positiveDuration: Self {
         var format = Self.duration
         format.violation = { $0 > .zero && $0 <= Quantity.longestDuration ? nil : "positive and at most 100 years" }
         return format

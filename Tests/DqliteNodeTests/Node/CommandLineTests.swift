@@ -1,4 +1,3 @@
-import CSQLite
 import DqliteClient
 import DqliteFraming
 import DqliteNode
@@ -210,7 +209,7 @@ struct CommandLineTests {
     /// Another cluster may be listening at the address that the configuration still has.
     @Test func movedNodeNeverSendsClientsToItsOldAddress() async throws {
         try await withTemporaryDirectoryAsync { path in
-            _ = try Self.runSQLite("CREATE TABLE t (a)", in: path + "/one.db")
+            try PlainSQLite.rows(in: path + "/one.db", "CREATE TABLE t (a)")
             #expect(try self.run(["import", "--data-dir", path + "/node", "one", path + "/one.db"]).status == 0)
             for _ in 0..<2 {
                 try await withNode(in: path + "/node") { node in
@@ -224,13 +223,14 @@ struct CommandLineTests {
     @Test func importedDatabaseReachesOtherNodes() async throws {
         try await withTemporaryDirectoryAsync { path in
             for name in ["one", "two"] {
-                _ = try Self.runSQLite(
+                try PlainSQLite.rows(
+                    in: path + "/\(name).db",
                     """
                     PRAGMA page_size = 1024;
                     PRAGMA auto_vacuum = FULL;
                     CREATE TABLE t (name TEXT, content BLOB);
                     INSERT INTO t VALUES ('\(name)', zeroblob(3000000));
-                    """, in: path + "/\(name).db")
+                    """)
                 let ended = try self.run(["import", "--data-dir", path + "/node", name, path + "/\(name).db"])
                 #expect(ended.errors == "" && ended.output == "" && ended.status == 0)
             }
@@ -244,32 +244,14 @@ struct CommandLineTests {
                 } _: { other in
                     let copy = path + "/copy.db"
                     try await other.node.backup(database: "two", to: copy)
-                    #expect(try Self.runSQLite(query, in: copy) == ["two"])
+                    #expect(try PlainSQLite.rows(in: copy, query) == ["two"])
                     try await other.node.backup(database: "one", to: copy)
-                    #expect(try Self.runSQLite(query, in: copy) == ["new"])
+                    #expect(try PlainSQLite.rows(in: copy, query) == ["new"])
                 }
             }
             let late = try self.run(["import", "--data-dir", path + "/node", "three", path + "/one.db"])
             #expect(late.status == 1 && late.errors.contains("already in use; import into a new one"))
         }
-    }
-
-    /// Runs SQL in a database that does not belong to a node. Returns the first value of each row.
-    private static func runSQLite(_ sql: String, in path: String) throws -> [String] {
-        var database: OpaquePointer?
-        defer { sqlite3_close(database) }
-        try #require(sqlite3_open(path, &database) == SQLITE_OK)
-        var rows: [String] = []
-        let result = withUnsafeMutablePointer(to: &rows) { rows in
-            sqlite3_exec(
-                database, sql,
-                { rows, _, values, _ in
-                    rows!.assumingMemoryBound(to: [String].self).pointee.append(String(cString: values![0]!))
-                    return 0
-                }, rows, nil)
-        }
-        try #require(result == SQLITE_OK, "\(String(cString: sqlite3_errmsg(database)))")
-        return rows
     }
 
     @Test func reportsStartErrors() throws {

@@ -1,4 +1,3 @@
-import CSQLite
 import DqliteProtocol
 import Foundation
 import Logging
@@ -115,7 +114,7 @@ struct RecordedCluster {
     func checkRows(on nodes: [DqliteNode]) async throws {
         let write = "REPLACE INTO items VALUES (1000, 'new', 0.5, NULL);"
         let recorded = try String(contentsOfFile: self.path + "/statements.sql", encoding: .utf8)
-        let expected = try Self.rows(in: ":memory:", recorded + write + Self.query)
+        let expected = try PlainSQLite.rows(in: ":memory:", recorded + write + Self.query)
         try #require(expected.count > 5)
         _ = try await self.withLeader(of: nodes) { try await $0.exec(write) }
         #expect(try await self.query(Self.query, on: nodes) == expected.map { Value.text($0) })
@@ -126,8 +125,8 @@ struct RecordedCluster {
             try await Self.wait { node.status?.appliedIndex ?? 0 >= applied }
             let file = "\(self.path)/dump-\(UUID().uuidString)"
             try Data(try await node.dump(database: "test").readableBytesView).write(to: URL(filePath: file))
-            #expect(try Self.rows(in: file, Self.query) == expected)
-            #expect(try Self.rows(in: file, "PRAGMA integrity_check") == ["ok"])
+            #expect(try PlainSQLite.rows(in: file, Self.query) == expected)
+            #expect(try PlainSQLite.rows(in: file, "PRAGMA integrity_check") == ["ok"])
         }
     }
 
@@ -140,24 +139,6 @@ struct RecordedCluster {
         let names = try FileManager.default.subpathsOfDirectory(atPath: path)
         return Dictionary(
             uniqueKeysWithValues: names.map { ($0, try? Data(contentsOf: URL(filePath: "\(path)/\($0)"))) })
-    }
-
-    /// Runs statements in plain SQLite, and returns the first column of their rows.
-    private static func rows(in file: String, _ sql: String) throws -> [String] {
-        var database: OpaquePointer?
-        defer { sqlite3_close(database) }
-        try #require(sqlite3_open(file, &database) == SQLITE_OK)
-        var rows: [String] = []
-        let result = withUnsafeMutablePointer(to: &rows) { rows in
-            sqlite3_exec(
-                database, sql,
-                { rows, _, values, _ in
-                    rows!.assumingMemoryBound(to: [String].self).pointee.append(String(cString: values![0]!))
-                    return 0
-                }, rows, nil)
-        }
-        try #require(result == SQLITE_OK, "\(String(cString: sqlite3_errmsg(database)))")
-        return rows
     }
 }
 

@@ -1,0 +1,76 @@
+internal import CSQLite
+internal import DqliteProtocol
+
+extension PlainDatabase {
+    /// Checks a database that has no WAL and that nothing changes. Creates no file.
+    package static func check(_ path: String, interruption: Interruption) throws(EngineError) {
+        try PlainDatabase(path, options: "mode=ro&immutable=1", interruption: interruption).check()
+    }
+
+    /// Throws an error if the database is empty, shortened, or damaged.
+    ///
+    /// Rows that violate the constraints of their table are not damage. Neither is a schema that needs collations,
+    /// functions, or modules that only its application has.
+    ///
+    /// - Returns: `false` if SQLite cannot evaluate the schema. The connection may then have placeholders for
+    ///   collations and functions, and must not build indexes.
+    @discardableResult func check() throws(EngineError) -> Bool {
+        try self.checkSize()
+        let tables = try self.run("SELECT quote(name) FROM sqlite_schema WHERE type = 'table' AND rootpage > 0")
+        try self.run("PRAGMA ignore_check_constraints = ON")
+        // Without this limit, violated constraints could hide the damage after them.
+        guard try self.obstacle(to: "PRAGMA integrity_check(\(Int32.max))") != nil else { return true }
+        for table in tables { _ = try self.obstacle(to: "PRAGMA integrity_check(\(table))") }
+        try self.checkStructure()
+        return false
+    }
+
+    /// SQLite reads the missing end of a page as zeros, and its check does not look at the content of values.
+    private func checkSize() throws(EngineError) {
+        let (pages, pageSize) = (try self.number("PRAGMA page_count"), try self.number("PRAGMA page_size"))
+        guard pages > 0 else { throw EngineError(code: FailureCode.corrupt, message: "the file is empty") }
+        let path = String(cString: sqlite3_db_filename(self.handle, "main"))
+        let size = Self.size(ofFile: path) ?? 0
+        let hasWAL = Self.size(ofFile: path + "-wal") ?? 0 > 0
+        guard size >= pages * pageSize || (hasWAL && size % pageSize == 0) else {
+            throw EngineError(
+                code: FailureCode.corrupt,
+                message: "the file is incomplete: it has \(size) of \(pages * pageSize) bytes")
+        }
+    }
+
+    /// Checks the B-trees and the list of free pages. SQLite does this before it evaluates anything, so placeholders
+    /// can take the place of the application's collations and functions.
+    private func checkStructure() throws(EngineError) {
+        sqlite3_collation_needed(self.handle, nil) { _, handle, _, name in
+            sqlite3_create_collation(handle, name, SQLITE_UTF8, nil) { _, _, _, _, _ in 0 }
+        }
+        let prefix = "unknown function: "
+        var names: Set<Substring> = []
+        while let obstacle = try self.obstacle(to: "PRAGMA quick_check(1)"), obstacle.hasPrefix(prefix) {
+            let name = obstacle.dropFirst(prefix.count).dropLast("()".count)
+            guard names.insert(name).inserted else { return }
+            sqlite3_create_function(
+                self.handle, String(name), -1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, nil, { _, _, _ in }, nil, nil)
+        }
+    }
+
+    /// Runs one of SQLite's checks, and throws an error if it finds damage.
+    ///
+    /// - Returns: The reason why SQLite cannot evaluate the schema, or `nil` if the check is complete.
+    private func obstacle(to check: String) throws(EngineError) -> String? {
+        do throws(EngineError) {
+            try self.forEachRow(of: check) { row throws(EngineError) in
+                // A violated constraint looks like "NULL value in t.a" or "non-INTEGER value in t.a".
+                if row == "ok" || row.drop(while: { $0 != " " }).hasPrefix(" value in ") { return }
+                let problem = Self.printable(String(row.split(separator: "\n").first { !$0.hasPrefix("***") } ?? ""))
+                let advice = row.hasPrefix("***") ? "" : "; REINDEX may repair it"
+                throw EngineError(code: FailureCode.corrupt, message: "the database is damaged: \(problem)\(advice)")
+            }
+            return nil
+        } catch {
+            guard error.code == UInt64(SQLITE_ERROR) || error.code == FailureCode.tooBig else { throw error }
+            return error.message
+        }
+    }
+}

@@ -1,0 +1,117 @@
+internal import CSQLite
+internal import DqliteProtocol
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#else
+    internal import Darwin
+#endif
+
+extension PlainDatabase {
+    /// Checks a database, and writes a durable copy in the format of a node. Creates no file next to the database.
+    package static func convert(_ file: String, to path: String, interruption: Interruption) throws(EngineError) {
+        try Self.read(file, interruption: interruption) { source throws(EngineError) in try source.copy(to: path) }
+        try PlainDatabase(path, options: "mode=rw", interruption: interruption).run("PRAGMA journal_mode = WAL")
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        defer { if descriptor >= 0 { close(descriptor) } }
+        guard descriptor >= 0, fsync(descriptor) == 0 else {
+            throw Self.failure("cannot sync \(path): \(String(cString: strerror(errno)))")
+        }
+    }
+
+    /// Calls `body` with a connection that only reads. An ordinary one would create the two files of WAL mode.
+    private static func read(
+        _ file: String, interruption: Interruption, _ body: (PlainDatabase) throws(EngineError) -> Void
+    ) throws(EngineError) {
+        var status = stat()
+        guard stat(file, &status) == 0 else { throw Self.failure(String(cString: strerror(errno))) }
+        guard status.st_mode & S_IFMT == S_IFREG else { throw Self.failure("it is not a regular file") }
+        guard status.st_size > 0 else { throw Self.failure("the file is empty") }
+        let locked = try PlainDatabase(file, options: "mode=ro&immutable=1", interruption: interruption)
+        defer { withExtendedLifetime(locked) {} }
+        let isInWALMode = try locked.lockAndReadMode()
+        // The files of a symbolic link are next to its target.
+        let path = String(cString: sqlite3_db_filename(locked.handle, "main"))
+        func exists(_ suffix: String) -> Bool { Self.size(ofFile: path + suffix) != nil }
+        let (hasWAL, hasIndex) = (exists("-wal"), exists("-shm"))
+        if hasWAL ? hasIndex : !isInWALMode {
+            // Another program may be using the database, so follow SQLite's locks.
+            return try body(try PlainDatabase(path, options: "mode=ro", interruption: interruption))
+        }
+        if hasWAL {
+            // With these options, SQLite keeps the index of the WAL in memory.
+            let source = try PlainDatabase(path, options: "mode=ro&vfs=unix-none", interruption: interruption)
+            _ = dqlite_sqlite3_set(source.handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+            try source.run("PRAGMA locking_mode = EXCLUSIVE")
+            try body(source)
+        } else {
+            try body(locked)
+        }
+        // The lock has prevented other programs from deleting these files again.
+        guard exists("-wal") == hasWAL, exists("-shm") == hasIndex else {
+            throw Self.failure("another program has opened it in the meantime; try again")
+        }
+    }
+
+    /// Acquires the shared lock, which an immutable connection omits. Returns `true` if the file is in WAL mode.
+    private func lockAndReadMode() throws(EngineError) -> Bool {
+        var file: UnsafeMutablePointer<sqlite3_file>?
+        sqlite3_file_control(self.handle, "main", SQLITE_FCNTL_FILE_POINTER, &file)
+        guard let methods = file?.pointee.pMethods?.pointee else { throw self.error }
+        // Some read-only volumes have no locks, which is harmless.
+        guard methods.xLock(file, SQLITE_LOCK_SHARED) != SQLITE_BUSY else {
+            throw Self.failure("the database is locked; stop the program that uses it")
+        }
+        var version: UInt8 = 0
+        return methods.xRead(file, &version, 1, 19) == SQLITE_OK && version == 2
+    }
+
+    private func copy(to path: String) throws(EngineError) {
+        let canEvaluateSchema = try self.check()
+        var reserved: CInt = -1
+        sqlite3_file_control(self.handle, "main", SQLITE_FCNTL_RESERVE_BYTES, &reserved)
+        guard try self.run("PRAGMA encoding") == ["UTF-8"], reserved == 0 else {
+            throw Self.failure("it contains UTF-16 or reserves space in its pages; send it as SQL with \"dqlite sql\"")
+        }
+        let hasFormat = try [self.number("PRAGMA page_size"), self.number("PRAGMA auto_vacuum")] == [4096, 0]
+        if canEvaluateSchema {
+            do throws(EngineError) {
+                try self.run("PRAGMA page_size = 4096")
+                try self.run("PRAGMA auto_vacuum = NONE")
+                try self.run("VACUUM INTO '\(Self.uri(path))'")
+                return
+            } catch {
+                // Unlike the check, VACUUM also needs the collations and functions that no index uses.
+                guard error.code == UInt64(SQLITE_ERROR) else { throw error }
+                unlink(path)
+            }
+        }
+        guard hasFormat else {
+            throw Self.failure(
+                "its schema needs collations or functions of its application; in that application, run \"PRAGMA "
+                    + "page_size = 4096; PRAGMA auto_vacuum = NONE; VACUUM INTO 'copy.db'\", and import the copy")
+        }
+        try self.copyPages(to: path)
+    }
+
+    private func copyPages(to path: String) throws(EngineError) {
+        let target = try PlainDatabase(path, options: "mode=rwc", interruption: self.interruption)
+        // Without a transaction, the copy would restart whenever another program writes.
+        try self.run("BEGIN")
+        try self.run("PRAGMA schema_version")
+        guard let backup = sqlite3_backup_init(target.handle, "main", self.handle, "main") else { throw target.error }
+        var result = SQLITE_OK
+        while result == SQLITE_OK {
+            result = self.interruption.isRequested ? SQLITE_INTERRUPT : sqlite3_backup_step(backup, 4096)
+        }
+        sqlite3_backup_finish(backup)
+        withExtendedLifetime(target) {}
+        guard result == SQLITE_DONE else { throw Self.failure(String(cString: sqlite3_errstr(result))) }
+    }
+
+    private static func failure(_ message: String) -> EngineError {
+        EngineError(code: FailureCode.cannotOpen, message: message)
+    }
+}

@@ -1,0 +1,93 @@
+internal import CSQLite
+internal import DqliteProtocol
+internal import Synchronization
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#else
+    internal import Darwin
+#endif
+
+/// A connection to a SQLite file that does not belong to a node, such as a backup. The methods block on disk I/O.
+package final class PlainDatabase {
+    /// Lets another thread end the statements of connections.
+    package final class Interruption: Sendable {
+        private let flag = Atomic(false)
+
+        package init() {}
+
+        package var isRequested: Bool { self.flag.load(ordering: .relaxed) }
+
+        package func request() { self.flag.store(true, ordering: .relaxed) }
+    }
+
+    private(set) var handle: OpaquePointer?
+    let interruption: Interruption
+
+    /// - Parameter options: The query of the file's URI, such as `mode=ro`.
+    init(_ path: String, options: String, interruption: Interruption) throws(EngineError) {
+        self.interruption = interruption
+        let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI
+        guard sqlite3_open_v2(Self.uri(path) + "?" + options, &self.handle, flags, nil) == SQLITE_OK else {
+            let reason = String(cString: strerror(sqlite3_system_errno(self.handle)))
+            throw EngineError(code: FailureCode.cannotOpen, message: reason)
+        }
+        sqlite3_progress_handler(
+            self.handle, 1000, { Unmanaged<Interruption>.fromOpaque($0!).takeUnretainedValue().isRequested ? 1 : 0 },
+            Unmanaged.passUnretained(interruption).toOpaque())
+    }
+
+    deinit { sqlite3_close(self.handle) }
+
+    /// Returns the URI of a file. In a plain path, SQLite gives names such as `:memory:` another meaning.
+    static func uri(_ path: String) -> String {
+        let escaped = path.utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }.joined()
+        return (path.utf8.first == UInt8(ascii: "/") ? "file:" : "file:./") + escaped
+    }
+
+    /// Runs a statement, and calls `body` with the first value of each row.
+    func forEachRow(of sql: String, _ body: (String) throws(EngineError) -> Void) throws(EngineError) {
+        var statement: OpaquePointer?
+        defer { sqlite3_finalize(statement) }
+        guard sqlite3_prepare_v2(self.handle, sql, -1, &statement, nil) == SQLITE_OK else { throw self.error }
+        while true {
+            let result = sqlite3_step(statement)
+            if result == SQLITE_DONE { return }
+            guard result == SQLITE_ROW else { throw self.error }
+            try body(sqlite3_column_text(statement, 0).map { String(cString: $0) } ?? "")
+        }
+    }
+
+    /// Runs a statement, and returns the first value of each row.
+    @discardableResult func run(_ sql: String) throws(EngineError) -> [String] {
+        var rows: [String] = []
+        try self.forEachRow(of: sql) { rows.append($0) }
+        return rows
+    }
+
+    func number(_ sql: String) throws(EngineError) -> Int { try self.run(sql).first.flatMap { Int($0) } ?? 0 }
+
+    /// The last error, with its primary result code.
+    var error: EngineError {
+        let isUnfinished = sqlite3_extended_errcode(self.handle) == SQLITE_READONLY | 3 << 8
+        return EngineError(
+            code: UInt64(sqlite3_errcode(self.handle) & 0xff),
+            message: isUnfinished
+                ? "its journal has an unfinished transaction; open it once with sqlite3, which rolls that back"
+                : Self.printable(String(cString: sqlite3_errmsg(self.handle))))
+    }
+
+    /// Replaces control characters, because SQLite's messages contain names from the file.
+    static func printable(_ text: String) -> String {
+        let scalars = text.unicodeScalars.map { $0.properties.generalCategory == .control ? " " : $0 }
+        return String(String.UnicodeScalarView(scalars))
+    }
+
+    /// Returns the size of a file, or `nil` if it does not exist.
+    package static func size(ofFile path: String) -> Int? {
+        var status = stat()
+        return stat(path, &status) == 0 ? Int(status.st_size) : nil
+    }
+}
