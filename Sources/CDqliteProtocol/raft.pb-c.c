@@ -1626,7 +1626,7 @@ const ProtobufCMessageDescriptor dqlite__timeout_now__descriptor =
   (ProtobufCMessageInit) dqlite__timeout_now__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__round_mark__field_descriptors[3] =
+static const ProtobufCFieldDescriptor dqlite__round_mark__field_descriptors[5] =
 {
   {
     "round",
@@ -1664,8 +1664,34 @@ static const ProtobufCFieldDescriptor dqlite__round_mark__field_descriptors[3] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "flags",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__RoundMark, flags),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "directories",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__RoundMark, directories),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__round_mark__field_indices_by_name[] = {
+  4,   /* field[4] = directories */
+  3,   /* field[3] = flags */
   2,   /* field[2] = previous_checksum */
   1,   /* field[1] = promise */
   0,   /* field[0] = round */
@@ -1673,7 +1699,7 @@ static const unsigned dqlite__round_mark__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__round_mark__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__round_mark__descriptor =
 {
@@ -1683,7 +1709,7 @@ const ProtobufCMessageDescriptor dqlite__round_mark__descriptor =
   "Dqlite__RoundMark",
   "dqlite",
   sizeof(Dqlite__RoundMark),
-  3,
+  5,
   dqlite__round_mark__field_descriptors,
   dqlite__round_mark__field_indices_by_name,
   1,  dqlite__round_mark__number_ranges,

@@ -42,6 +42,10 @@ public struct RequestVote: Hashable, Sendable {
     public var disruptLeader: Bool
     /// Whether this is a pre-vote, in which the candidate only asks whether it could win an election.
     public var preVote: Bool
+    /// The data directory of the candidate. The receiver takes it from the connection's greeting.
+    public var directory: DirectoryID?
+    /// An addition to dqlite's Raft.
+    public var report = DataReport()
 
     public init(
         term: Term, candidate: NodeID, lastLogIndex: LogIndex, lastLogTerm: Term, disruptLeader: Bool = false,
@@ -64,6 +68,8 @@ public struct RequestVoteResult: Hashable, Sendable {
     public var preVote: Bool
     /// The data directory of the voter. The receiver takes it from the connection's greeting.
     public var directory: DirectoryID?
+    /// An addition to dqlite's Raft.
+    public var report = DataReport()
 
     public init(term: Term, granted: Bool, preVote: Bool = false, directory: DirectoryID? = nil) {
         self.term = term
@@ -86,6 +92,8 @@ public struct AppendEntries: Hashable, Sendable {
     public var round: UInt64
     /// The checksum of the entry at `previousIndex`, or zero if the leader has not computed it.
     public var previousChecksum: UInt64
+    /// An addition to dqlite's Raft.
+    public var report = DataReport()
 
     public init(
         term: Term, previousIndex: LogIndex, previousTerm: Term, leaderCommit: LogIndex, entries: [Entry] = [],
@@ -116,6 +124,8 @@ public struct AppendEntriesResult: Hashable, Sendable {
     public var promise: Duration
     /// The data directory of the follower. The receiver takes it from the connection's greeting.
     public var directory: DirectoryID?
+    /// An addition to dqlite's Raft.
+    public var report = DataReport()
 
     public init(
         term: Term, rejected: LogIndex = .zero, lastLogIndex: LogIndex, round: UInt64 = 0, promise: Duration = .zero,

@@ -16,13 +16,16 @@ struct Progress: Sendable {
     /// The heartbeat round in which the leader noticed that the peer has lost its data directory, or entries in it.
     /// Until a configuration change removes the peer's vote, the leader sends it no messages and ignores its responses.
     var lostInRound: UInt64?
+    /// The heartbeat round in which the leader learned that the peer's databases are damaged, or `nil` if they are not.
+    private(set) var damagedInRound: UInt64?
+    /// Whether the peer knows that it has lost data, and has not caught up yet.
+    private var isRestored = false
     var state = State.probe
     /// The index of the last entry that is known to be durable on the peer and to match (`matchIndex` in figure 2).
     var match = LogIndex.zero
     /// The heartbeat round of the response that acknowledged `match`.
     private var matchRound: UInt64 = 0
-    /// The index of the last committed entry that the peer acknowledged when this node was the leader of an earlier
-    /// term.
+    /// The index of the last committed entry that the peer is known to have stored earlier.
     private let earlierMatch: LogIndex
     /// The index of the next entry to send (`nextIndex` in figure 2).
     var next: LogIndex
@@ -73,6 +76,20 @@ struct Progress: Sendable {
         guard result.rejected != .zero else { return false }
         return result.lastLogIndex < self.earlierMatch
             || (result.lastLogIndex < self.match && result.round > self.matchRound)
+    }
+
+    /// Whether the peer may become a voter or the leader.
+    var isHealthy: Bool { self.damagedInRound == nil && !self.isRestored && self.lostInRound == nil }
+
+    /// Records the report in a response to `round`, before the round counts as acknowledged. Responses to the same
+    /// round can overtake each other, so only a newer round ends a problem.
+    mutating func received(_ report: DataReport, of round: UInt64, in currentRound: UInt64) {
+        guard round >= self.roundAcknowledged else { return }
+        let isNewer = round > self.roundAcknowledged
+        if report.isDamaged || isNewer {
+            self.damagedInRound = report.isDamaged ? self.damagedInRound ?? currentRound : nil
+        }
+        if report.isRestored || isNewer { self.isRestored = report.isRestored }
     }
 
     mutating func becomeProbe() {

@@ -14,7 +14,8 @@ extension Raft {
     {
         guard let leadership = self.leadership else { return false }
         let peer = leadership.peers[position]
-        let hasForgotten = result.directory == peer.directory && peer.hasForgotten(result)
+        let admitsLoss = result.report.isRestored && server.role == .voter && result.round > peer.roundAcknowledged
+        let hasForgotten = admitsLoss || (result.directory == peer.directory && peer.hasForgotten(result))
         guard hasForgotten || result.directory != peer.directory else { return peer.lostInRound == nil }
         // Nothing is known about the log of this directory.
         var new = Progress(id: server.id, next: self.log.lastIndex.next, directory: result.directory)
@@ -25,22 +26,8 @@ extension Raft {
         return new.lostInRound == nil
     }
 
-    /// Remembers what the followers of this leader have acknowledged. If this node becomes the leader again, it can
-    /// detect that a follower's directory was restored from an old copy.
-    mutating func rememberAcknowledgments() {
-        for peer in self.leadership?.peers ?? [] where peer.match > .zero {
-            self.acknowledged[peer.id] = (peer.directory, min(peer.match, self.commitIndex))
-        }
-    }
-
-    /// Returns the index of the last committed entry that the server's directory acknowledged to this node in earlier
-    /// terms, or zero if there is none.
-    func acknowledgedEarlier(by server: Configuration.Server) -> LogIndex {
-        guard let known = self.acknowledged[server.id], known.directory == server.directory else { return .zero }
-        return known.index
-    }
-
-    /// Removes the vote of a member that has lost its directory, and promotes the member again once it has caught up.
+    /// Removes the vote of a member that has lost its directory or is damaged, and promotes the member again once it is
+    /// healthy and has caught up.
     mutating func maintainVotes() {
         guard let leadership = self.leadership, self.hasCommittedInTerm, self.configurationIndex <= self.commitIndex,
             leadership.promotion == nil, leadership.transfer == nil, self.log.lastIndex.rawValue < Self.maximum
@@ -53,14 +40,29 @@ extension Raft {
             self.appendConfiguration(changed)
             return
         }
-        if self.bindVoter() { return }
+        if self.bindVoter() || self.removeDamagedVote() { return }
         let returning = leadership.peers.first { peer in
-            self.configuration[peer.id]?.awaitsVote == true && peer.state == .replicate && !self.needsDisk(peer)
+            self.configuration[peer.id]?.awaitsVote == true && peer.isHealthy && peer.state == .replicate
+                && !self.needsDisk(peer)
         }
         if let returning {
             self.leadership?.promotion = Promotion(server: returning.id, roundEnd: self.log.lastIndex)
             self.continuePromotion()
         }
+    }
+
+    /// Removes the vote of a damaged member. Returns `false` if there is none, or if the cluster needs it.
+    private mutating func removeDamagedVote() -> Bool {
+        guard !self.isDamaged, let peers = self.leadership?.peers else { return false }
+        for peer in peers where self.configuration.isVoter(peer.id) {
+            guard let round = peer.damagedInRound else { continue }
+            let changed = self.configuration.withoutVote(of: peer.id, in: peer.directory)
+            // The member still helps to commit entries, so wait until the others can do this as quickly without it.
+            guard self.areReachable(changed.voters, since: round, where: self.keepsUp) else { continue }
+            self.appendConfiguration(changed)
+            return true
+        }
+        return false
     }
 
     /// Binds an unbound voter to the directory from which it responds. Returns `false` if there is no such voter.
@@ -80,9 +82,14 @@ extension Raft {
     }
 
     /// Returns `true` if a majority of the voters has acknowledged a heartbeat round that is later than `round`.
-    private func areReachable(_ voters: [NodeID], since round: UInt64) -> Bool {
+    ///
+    /// - Parameter counts: Returns `false` for peers to leave out.
+    private func areReachable(
+        _ voters: [NodeID], since round: UInt64, where counts: (Progress) -> Bool = { _ in true }
+    ) -> Bool {
         let count = voters.count { voter in
-            voter == self.id || (self.leadership?.peers.first { $0.id == voter }?.roundAcknowledged ?? 0) > round
+            guard let peer = self.leadership?.peers.first(where: { $0.id == voter }) else { return voter == self.id }
+            return peer.roundAcknowledged > round && counts(peer)
         }
         return Quorum.isMajority(count, of: voters.count)
     }

@@ -23,6 +23,11 @@ extension Raft {
     mutating func electionTimedOut() {
         self.resetElectionTimer()
         guard self.isOnlyVoter || !self.protectsLeader else { return }
+        // A damaged node must lead if the healthy voters lack some of its entries.
+        if self.isDamaged, !self.isOnlyVoter, self.skippedElections < Self.electionsLeftToOthers {
+            self.skippedElections += 1
+            return self.becomeFollower(term: self.term, leader: nil)
+        }
         self.campaign(.preVote)
     }
 
@@ -30,11 +35,11 @@ extension Raft {
     ///
     /// It must be a voter in at least one configuration that may be in use. A node whose removal is not committed yet
     /// remains eligible, because the cluster may need it to commit that change (thesis 4.2.2). In addition, its storage
-    /// must work, its whole log must be durable, and it must not be installing a snapshot.
+    /// must work, its whole log must be durable, and it must neither be installing a snapshot nor have lost data.
     var mayCampaign: Bool {
         self.membership.elements.contains { $0.configuration.isVoter(self.id, in: self.directory) }
             && self.log.durableIndex == self.log.lastIndex && self.installing == nil
-            && !self.storageHasFailed && self.term.rawValue < Self.maximum
+            && !self.storageHasFailed && !self.isRestored && self.term.rawValue < Self.maximum
     }
 
     mutating func campaign(_ campaign: Campaign) {
@@ -58,10 +63,11 @@ extension Raft {
 
     private mutating func requestVote(of voter: NodeID) {
         let preVote = self.role == .preCandidate
-        let request = RequestVote(
+        var request = RequestVote(
             term: preVote ? Term(self.term.rawValue + 1) : self.term, candidate: self.id,
             lastLogIndex: self.log.lastIndex, lastLogTerm: self.log.lastTerm, disruptLeader: self.disruptsLeader,
             preVote: preVote)
+        request.directory = self.directory
         if preVote {
             self.send(.requestVote(request), to: voter)
         } else {
@@ -84,7 +90,9 @@ extension Raft {
         if request.term < self.term {
             return self.sendWhenDurable(response(false, term: self.term), to: sender)
         }
-        if self.protectsLeader, !request.disruptLeader {
+        // A candidate of an older version does not notice itself that it has lost entries.
+        let hasLostEntries = request.lastLogIndex < self.sightedIndex(of: sender, in: request.directory)
+        if self.isRestored || hasLostEntries || (self.protectsLeader && !request.disruptLeader) {
             let term = request.preVote ? request.term : self.term
             return self.sendWhenDurable(response(false, term: term), to: sender)
         }
@@ -134,9 +142,9 @@ extension Raft {
     }
 
     /// Starts an election because the leader has requested it (thesis 3.10). The request is valid only if this node has
-    /// the leader's complete log.
+    /// the leader's complete log, and is not damaged.
     mutating func received(_ request: TimeoutNow, from sender: NodeID) {
-        guard request.term == self.term, sender == self.leader, self.role == .follower,
+        guard request.term == self.term, sender == self.leader, self.role == .follower, !self.isDamaged,
             request.lastLogIndex == self.log.lastIndex, request.lastLogTerm == self.log.lastTerm
         else { return }
         self.campaign(.transfer)

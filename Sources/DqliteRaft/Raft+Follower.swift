@@ -16,6 +16,8 @@ extension Raft {
             return
         }
         self.append(request, from: sender)
+        self.endRestoration(after: request)
+        self.received(request.report.repair, round: request.round)
     }
 
     /// Follows the sender if it can be the leader of `term`, which must be at least this node's term.

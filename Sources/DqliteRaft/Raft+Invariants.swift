@@ -1,15 +1,15 @@
-/// Assertions for debug builds.
+/// Assertions for debug builds and the simulator.
 extension Raft {
     /// Checks the invariants. Methods that change the state call this when they start and when they return.
     ///
     /// No message from another node and no failure of storage can break an invariant, so a violation is a bug in this
-    /// module. Release builds do not run these checks.
+    /// module. In release builds, only the simulator runs these checks.
     func checkInvariants() {
         assert(self.brokenInvariant == nil, "broken invariant: \(self.brokenInvariant ?? "")")
     }
 
     /// The first invariant that does not hold, or `nil` if all invariants hold.
-    private var brokenInvariant: String? {
+    package var brokenInvariant: String? {
         #if PlantedDefects
             // If a test has planted a defect, the test's own checks must detect it.
             if !self.defects.isEmpty { return nil }
@@ -36,6 +36,7 @@ extension Raft {
         if !isLeader, self.leader != nil { return "a candidate has no leader" }
         if self.role != .preCandidate, self.hardState.vote != self.id { return "a candidate votes for itself" }
         if self.storageHasFailed { return "a node with failed storage is a follower (rule 32)" }
+        if self.isRestored { return "a node that has lost data is a follower" }
         if self.installing != nil { return "a node that installs a snapshot is a follower" }
         return nil
     }

@@ -6,6 +6,7 @@ extension Raft {
         self.role = .leader
         self.leader = self.id
         self.votes = []
+        self.skippedElections = 0
         self.leadership = Leadership(firstOwnIndex: self.log.lastIndex.next, settings: self.settings)
         self.updatePeers()
         self.appendOwn(kind: .barrier, data: [UInt8](repeating: 0, count: 8))
@@ -32,7 +33,7 @@ extension Raft {
                 leadership.position(of: server.id).map { leadership.peers[$0] }
                 ?? Progress(
                     id: server.id, next: self.log.lastIndex.next, directory: server.directory,
-                    earlierMatch: self.acknowledgedEarlier(by: server))
+                    earlierMatch: self.sightedIndex(of: server.id, in: server.directory))
             if server.role != .voter { peer.lostInRound = nil }
             peers.append(peer)
         }
@@ -87,6 +88,8 @@ extension Raft {
             let position = self.leadership?.position(of: sender), self.isReliable(result, from: server, at: position)
         else { return }
         self.leadership?.peers[position].recentlyActive = true
+        let round = self.leadership?.round ?? 0
+        self.leadership?.peers[position].received(result.report, of: result.round, in: round)
         self.acknowledged(round: result.round, promise: result.promise, by: position)
         if result.rejected != .zero {
             #if PlantedDefects

@@ -77,7 +77,7 @@ extension Raft {
     private func hasCaughtUp(_ id: NodeID) -> Bool {
         if id == self.id { return true }
         guard let leadership = self.leadership, let position = leadership.position(of: id) else { return false }
-        return leadership.peers[position].match >= self.log.lastIndex
+        return leadership.peers[position].match >= self.log.lastIndex && leadership.peers[position].isHealthy
     }
 
     /// If the member has finished the current round, ends its promotion or starts the next round (thesis 4.2.1).
@@ -87,7 +87,7 @@ extension Raft {
     mutating func continuePromotion() {
         guard let leadership = self.leadership, var promotion = leadership.promotion,
             let position = leadership.position(of: promotion.server),
-            leadership.peers[position].match >= promotion.roundEnd
+            leadership.peers[position].match >= promotion.roundEnd, leadership.peers[position].isHealthy
         else { return }
         if self.hasCaughtUp(promotion.server) || promotion.roundTicks < self.settings.electionTicks {
             self.finishPromotion(promotion)

@@ -10,6 +10,7 @@ extension Raft {
         self.acknowledge()
         ready.write = self.takeWrite()
         ready.committedEntries = self.takeCommitted()
+        self.addReports()
         ready.messages = self.outbox
         ready.readStates = self.readStates
         ready.snapshotsNeeded = self.snapshotsNeeded

@@ -78,9 +78,17 @@ public struct Raft: Sendable {
     /// The snapshot that is being installed.
     var installing: SnapshotMetadata?
     var leadership: Leadership?
-    /// The last committed entry that each member has acknowledged to this node, and the member's directory.
-    var acknowledged: [NodeID: (directory: DirectoryID?, index: LogIndex)] = [:]
     var storageHasFailed = false
+    /// The latest known state of each member's directory.
+    var sightings: [Sighting] = []
+    /// The state in which other nodes have seen this node's directory, or `nil` if it is not known to have lost data.
+    var lostState: Sighting?
+    /// Whether the databases of this node are damaged.
+    public internal(set) var isDamaged = false
+    /// Whether the databases are damaged, and the cluster no longer needs the log and the vote of this node.
+    public internal(set) var mayReplaceData = false
+    /// The number of election timeouts that this node has let pass because it is damaged, since it last knew a leader.
+    var skippedElections = 0
 
     // The output for the next `Ready`.
     var outbox: [Envelope] = []
@@ -195,6 +203,7 @@ public struct Raft: Sendable {
     mutating func recordLeaderContact() {
         self.electionElapsed = 0
         self.contactSince = nil
+        self.skippedElections = 0
     }
 
     /// Restarts the election timer. Its timeout is random, so that votes are rarely split (paper 5.2).
@@ -211,6 +220,7 @@ public struct Raft: Sendable {
         self.checkInvariants()
         defer { self.checkInvariants() }
         guard sender != self.id, sender.rawValue != 0, self.isPossible(message.term) else { return }
+        self.received(message.report.sightings)
         switch message {
         case .requestVote(let request): self.received(request, from: sender)
         case .requestVoteResult(let result): self.received(result, from: sender)
@@ -249,12 +259,12 @@ public struct Raft: Sendable {
 
     /// Becomes a follower in `term`. `leader` is `nil` if the leader is not known yet.
     mutating func becomeFollower(term: Term, leader: NodeID?) {
+        if self.leadership != nil { self.rememberSightings() }
         if term > self.hardState.term {
             self.hardState = HardState(term: term)
             self.held.removeAll()
         }
         if let leadership = self.leadership {
-            self.rememberAcknowledgments()
             self.readStates += leadership.reads.failed()
             self.leadership = nil
         }

@@ -7,7 +7,12 @@ import Testing
 @Suite struct Figure2Tests {
     /// Returns all messages that a node has sent, oldest first.
     private func responses(_ cluster: TestCluster, of id: UInt64) -> [Message] {
-        cluster.sent.filter { $0.from == NodeID(id) }.map(\.message)
+        cluster.sent.filter { $0.from == NodeID(id) }.map { delivery in
+            // The paper has no reports.
+            var message = delivery.message
+            message.report = DataReport()
+            return message
+        }
     }
 
     private func append(
@@ -168,7 +173,7 @@ import Testing
         cluster.process(NodeID(1))
         #expect(cluster[1].storage.hardState == HardState(term: Term(2), vote: NodeID(1)))
         #expect(cluster.sent.map(\.to) == [NodeID(2), NodeID(3)])
-        #expect(cluster.sent.map(\.message) == [self.vote(1, 1, term: 2), self.vote(1, 1, term: 2)])
+        #expect(self.responses(cluster, of: 1) == [self.vote(1, 1, term: 2), self.vote(1, 1, term: 2)])
     }
 
     /// On AppendEntries from the new leader, become a follower.

@@ -238,6 +238,7 @@ final class Node: @unchecked Sendable {
             case .logCannotGrow: self.cluster.checks.count("full disks")
             case .logCanGrow: self.cluster.checks.count("full disks with space again")
             case .logLimitReached: self.cluster.checks.count("members dropped from the log")
+            case .restored: self.cluster.checks.count("restored directories detected")
             }
         }
         if let failure = actions.failure { self.fail(failure) }

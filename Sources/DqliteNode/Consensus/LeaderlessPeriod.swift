@@ -13,7 +13,7 @@ struct LeaderlessPeriod: Sendable {
     private var nextReport: MonotonicInstant
     /// When each voter last sent a message.
     private var contacts: [NodeID: MonotonicInstant] = [:]
-    /// The voters that responded from another data directory than the one in the configuration.
+    /// The voters that have lost data, or have another data directory than the one in the configuration.
     private var replaced: Set<NodeID> = []
 
     init(start: MonotonicInstant) {
@@ -27,10 +27,14 @@ struct LeaderlessPeriod: Sendable {
         guard let server = configuration[sender] else { return }
         self.contacts[sender] = now
         guard case .requestVoteResult(let result) = message else { return }
-        if server.accepts(result.directory) {
-            self.replaced.remove(sender)
+        self.record(sender, hasData: server.accepts(result.directory) && !result.report.isRestored)
+    }
+
+    mutating func record(_ voter: NodeID, hasData: Bool) {
+        if hasData {
+            self.replaced.remove(voter)
         } else {
-            self.replaced.insert(sender)
+            self.replaced.insert(voter)
         }
     }
 
@@ -42,9 +46,9 @@ struct LeaderlessPeriod: Sendable {
         guard now >= self.nextReport else { return nil }
         let limit = electionTimeout * Self.timeoutsUntilSilent
         var missing = MissingVoters()
-        for server in configuration.servers where server.role == .voter && server.id != id {
+        for server in configuration.servers where server.role == .voter {
             let silence = now - (self.contacts[server.id] ?? self.start)
-            if silence > limit {
+            if server.id != id, silence > limit {
                 missing.silent.append((server, silence))
             } else if self.replaced.contains(server.id) {
                 missing.replaced.append(server)

@@ -72,7 +72,8 @@ extension RaftCore {
     mutating func quiesced(_ isQuiet: Bool, now: MonotonicInstant) {
         guard let transfer = self.transfer, !transfer.hasStarted else { return }
         do throws(RaftError) {
-            guard isQuiet else { throw .queueFull(limit: 0) }
+            // A damaged engine may never finish its transactions.
+            guard isQuiet || self.raft.isDamaged else { throw .queueFull(limit: 0) }
             try self.raft.transferLeadership(to: transfer.target)
             let deadline = now + self.settings.transferTimeout
             self.transfer?.deadline = deadline

@@ -46,6 +46,8 @@ package struct RaftCore: Sendable {
         case persisted(UInt64)
         /// The log has failed.
         case failed(String)
+        /// The databases are damaged, but the log is intact. This lasts until the node restarts.
+        case damaged
         case applied(LogIndex)
         /// The databases no longer need the log up to an index.
         case release(LogIndex)
@@ -91,6 +93,8 @@ package struct RaftCore: Sendable {
         package var resumesWrites = false
         /// The reason why the node must stop, or `nil` if it can continue.
         package var failure: String?
+        /// Whether the node may now replace its damaged databases and its log. This is `true` at most once.
+        package var mayReplaceData = false
         package var snapshotsNeeded: [NodeID] = []
         /// The numbers of snapshot transfers to cancel, because the log no longer has the entries that follow the
         /// snapshot.
@@ -114,6 +118,8 @@ package struct RaftCore: Sendable {
         /// The log no longer keeps entries for these members and snapshot transfers, because it has reached its size
         /// limit.
         case logLimitReached(dropped: [LogRetention.Holder], size: Int)
+        /// The data directory of a member, which may be this node, has been seen in a later state.
+        case restored(NodeID, address: String?)
     }
 
     /// A command that this node has proposed and that is not known to be committed.
@@ -157,6 +163,7 @@ package struct RaftCore: Sendable {
     /// The index of the last configuration that was returned in a ``Work``.
     private var sentConfigurationIndex = LogIndex.zero
     var actions = Actions()
+    var repair = Repair()
 
     // Ticks and catching up.
 
@@ -196,6 +203,7 @@ package struct RaftCore: Sendable {
         switch event {
         case .message(let message, let sender):
             self.leaderless?.received(message, from: sender, self.raft.configuration, now: now)
+            self.note(sender, isRestored: message.report.isRestored)
             self.raft.step(message, from: sender)
         case .contact(let node): self.raft.contact(from: node)
         case .persisted(let number):
@@ -203,6 +211,9 @@ package struct RaftCore: Sendable {
             self.storage.retry()
             self.reportWrites()
         case .failed(let reason): self.fail(reason)
+        case .damaged:
+            self.raft.databasesDamaged()
+            self.transferIfDamaged(now: now)
         case .applied(let index): self.raft.applied(through: index)
         case .release(let index):
             self.released = max(self.released, index)
@@ -332,6 +343,7 @@ package struct RaftCore: Sendable {
             self.pace.wait(sent: self.raft.catchUpSent, proposed: self.proposedSize, now: now)
         }
         self.updateView()
+        self.addRepairActions()
         if !self.offers.isEmpty {
             for (metadata, reply) in self.offers {
                 let isWanted = metadata == self.wantedSnapshot
@@ -428,6 +440,7 @@ package struct RaftCore: Sendable {
             let isOver = self.raft.role == .leader ? self.raft.transferTarget == nil : now > deadline
             if isOver { self.failTransfer() }
         }
+        self.tickRepair(now: now)
     }
 
     private mutating func searchLeader(now: MonotonicInstant) {
@@ -436,6 +449,7 @@ package struct RaftCore: Sendable {
             return
         }
         var period = self.leaderless ?? LeaderlessPeriod(start: now)
+        period.record(self.raft.id, hasData: self.raft.hasValidVote)
         let missing = period.report(
             by: self.raft.id, self.raft.configuration, electionTimeout: self.settings.electionTimeout, now: now)
         if let missing { self.actions.notices.append(.noMajority(missing)) }

@@ -22,6 +22,8 @@ final class RaftDriver: Replicator {
         var servingChanged: @Sendable (Bool) -> Void = { _ in }
         var snapshotNeeded: @Sendable (NodeID) -> Void
         var streamDropped: @Sendable (UInt64) -> Void = { _ in }
+        /// Called once after ``RaftCore/Event/damaged``, when the cluster no longer needs this node's log and vote.
+        var mayReplaceData: @Sendable () -> Void = {}
     }
 
     let id: NodeID
@@ -214,6 +216,7 @@ final class RaftDriver: Replicator {
         for stream in actions.droppedStreams { self.delegate.streamDropped(stream) }
         for notice in actions.notices { self.logger.log(notice, self.transport) }
         if let failure = actions.failure { self.delegate.failed(failure) }
+        if actions.mayReplaceData { self.delegate.mayReplaceData() }
         if actions.hasTicked { self.freshness.tick(applied: self.applier.applied, leader: self.leaderToAsk) }
     }
 
@@ -375,6 +378,12 @@ extension Logger {
             self.warning(
                 "Log size limit reached; lagging members will need a snapshot",
                 metadata: ["dqlite.members": "\(dropped)", "dqlite.log.bytes": "\(size)"])
+        case .restored(let id, let address):
+            self.warning(
+                """
+                The data directory of a member was restored from an old copy, or has lost entries; the member does \
+                not vote until a leader that the other voters elect has brought it up to date
+                """, metadata: ["dqlite.peer": "\(id)", "server.address": "\(address ?? "")"])
         }
     }
 }

@@ -294,6 +294,7 @@ public final class DqliteNode: Service {
         return try await Self.blocking { [configuration = self.configuration] in
             do {
                 var node = try directory.prepare(node, log: configuration.log, logger: logger)
+                try directory.renewIfRestored(configuration, logger: logger)
                 let identity =
                     try directory.identity()
                     ?? directory.setIdentity(nodeID: node.id, address: node.address)

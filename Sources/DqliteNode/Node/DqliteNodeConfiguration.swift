@@ -20,6 +20,9 @@ public struct DqliteNodeConfiguration: Sendable {
     public var advertisedAddress: DqliteAddress?
     /// The directory of all files of the node. The node creates the directory, but not its parents.
     public var dataDirectory: String
+    /// Whether ``dataDirectory`` or its machine was restored from an old copy. If so, the node does not vote until a
+    /// leader has brought it up to date. Set this for one start, and only on a minority of the voters.
+    public var isRestored = false
     /// Allows the node to listen without TLS on an address that other machines can reach. Everyone who can reach the
     /// port has full access, so the node logs a warning.
     public var allowsInsecureAddress = false

@@ -157,14 +157,21 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
         case .raft(.appendEntries(var append)):
             append.round = self.mark.round
             append.previousChecksum = self.mark.previousChecksum
+            append.report = self.mark.report
             return .raft(.appendEntries(append))
         case .raft(.appendEntriesResult(var result)):
             result.round = self.mark.round
             result.promise = self.mark.promise
             result.directory = self.directory
+            result.report = self.mark.report
             return .raft(.appendEntriesResult(result))
+        case .raft(.requestVote(var request)):
+            request.directory = self.directory
+            request.report = self.mark.report
+            return .raft(.requestVote(request))
         case .raft(.requestVoteResult(var result)):
             result.directory = self.directory
+            result.report = self.mark.report
             return .raft(.requestVoteResult(result))
         default: return message
         }

@@ -20,6 +20,7 @@ package struct MessageMark: Hashable, Sendable {
     var promise = Duration.zero
     /// See ``AppendEntries/previousChecksum``.
     var previousChecksum: UInt64 = 0
+    var report = DataReport()
 }
 
 /// Encodes and decodes Raft messages. A frame consists of the message's code, the size of its header, the header, and a
@@ -46,26 +47,27 @@ enum RaftCodec {
 
     // MARK: Writing
 
-    /// Returns the frames of a message. If the message belongs to a heartbeat round, the first frame contains the
-    /// round.
+    /// Returns the frames of a message. If the message has a mark, the first frame contains it.
     static func frames(of message: DqliteRaft.Message, allocator: ByteBufferAllocator) -> [ByteBuffer] {
         guard let frame = Self.frame(message, allocator: allocator) else { return [] }
         guard let mark = Self.roundMark(of: message, allocator: allocator) else { return [frame] }
         return [mark, frame]
     }
 
-    /// Returns the frame that contains the heartbeat round of a message, or `nil` if the message does not belong to a
-    /// round.
+    /// Returns the frame that contains the heartbeat round and the report of a message, or `nil` if it has neither.
     static func roundMark(of message: DqliteRaft.Message, allocator: ByteBufferAllocator) -> ByteBuffer? {
-        let mark: RoundMark
+        var mark = RoundMark()
         switch message {
         case .appendEntries(let append):
             mark = RoundMark(round: append.round, previousChecksum: append.previousChecksum)
         case .appendEntriesResult(let result):
             mark = RoundMark(round: result.round, promise: UInt64(max(0, result.promise / .microseconds(1))))
-        default: return nil
+        default: break
         }
-        return mark.round == 0 ? nil : Self.frame(mark, allocator)
+        let report = message.report
+        if mark.round == 0, report == DataReport() { return nil }
+        mark.report = report
+        return Self.frame(mark, allocator)
     }
 
     /// Returns the frame of a message without its round, or `nil` for a snapshot, which uses a separate connection.
@@ -245,7 +247,7 @@ enum RaftCodec {
             return .round(
                 MessageMark(
                     round: mark.round, promise: .microseconds(Int64(clamping: mark.promise)),
-                    previousChecksum: mark.previousChecksum))
+                    previousChecksum: mark.previousChecksum, report: mark.report))
         case Code.messagePart: return .part(try frame.dqliteMessage())
         case Code.readIndexRequest:
             let request: ReadIndexRequest = try frame.dqliteMessage()
@@ -255,6 +257,52 @@ enum RaftCodec {
             let index = result.index == 0 ? nil : LogIndex(result.index)
             return .readIndex(.result(context: result.context, index: index))
         default: throw Self.error(.invalidValue)
+        }
+    }
+}
+
+extension RoundMark {
+    private static let damaged: UInt64 = 1
+    private static let restored: UInt64 = 2
+    private static let readsFlags: UInt64 = 4
+    private static let allowsRepair: UInt64 = 8
+    private static let sightingSize = 32
+
+    fileprivate var report: DataReport {
+        get {
+            var report = DataReport()
+            report.isDamaged = self.flags & Self.damaged != 0
+            report.isRestored = self.flags & Self.restored != 0
+            if self.flags & Self.readsFlags != 0 {
+                report.repair = self.flags & Self.allowsRepair != 0 ? .proceed : .wait
+            }
+            self.directories.withUnsafeBytes { bytes in
+                report.sightings = (0..<bytes.count / Self.sightingSize).map { position in
+                    func word(_ number: Int) -> UInt64 {
+                        let offset = position * Self.sightingSize + number * 8
+                        return UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+                    }
+                    return Sighting(
+                        node: NodeID(word(0)), directory: word(1) == 0 ? nil : DirectoryID(rawValue: word(1)),
+                        term: Term(word(2)), index: LogIndex(word(3)))
+                }
+            }
+            return report
+        }
+        set {
+            self.flags = (newValue.isDamaged ? Self.damaged : 0) | (newValue.isRestored ? Self.restored : 0)
+            if newValue.repair != .unsupported { self.flags |= Self.readsFlags }
+            if newValue.repair == .proceed { self.flags |= Self.allowsRepair }
+            var bytes: [UInt8] = []
+            bytes.reserveCapacity(newValue.sightings.count * Self.sightingSize)
+            func append(_ word: UInt64) { withUnsafeBytes(of: word.littleEndian) { bytes.append(contentsOf: $0) } }
+            for sighting in newValue.sightings {
+                append(sighting.node.rawValue)
+                append(sighting.directory?.rawValue ?? 0)
+                append(sighting.term.rawValue)
+                append(sighting.index.rawValue)
+            }
+            self.directories = bytes
         }
     }
 }

@@ -91,9 +91,16 @@ extension Setting {
         "insecure", .yesOrNo, \.node.allowsInsecureAddress, property: "allowsInsecureAddress", form: .toggle,
         help: "Allow an address that other machines can reach, although connections are not encrypted.")
 
+    static let restored = Setting(
+        "restored", .yesOrNo, \.node.isRestored, property: "isRestored", form: .toggle,
+        help: """
+            The data directory or its machine was restored from an old copy. The node does not vote until a leader has \
+            brought it up to date. Use this for one start, and only on a minority of the voters.
+            """)
+
     private static let cluster: [Setting] = [
         .dataDirectory, .address, .advertise, .members, .memberCount, .join, .role, .id, .secretFile, .secret,
-        .insecure,
+        .insecure, .restored,
         Setting(
             "failure-domain", .number, \.node.failureDomain, property: "failureDomain",
             help: "The number of the node's failure domain, which clients can request."),

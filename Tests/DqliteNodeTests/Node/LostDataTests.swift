@@ -41,7 +41,7 @@ private final class ByteLimit: ChannelInboundHandler {
     private static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
     /// A node that keeps its address and its directory when it restarts.
-    private final class Member {
+    final class Member {
         private(set) var configuration: DqliteNodeConfiguration
         private(set) var node: DqliteNode
         let log = RecordedLog()
@@ -82,7 +82,7 @@ private final class ByteLimit: ChannelInboundHandler {
     }
 
     /// Runs nodes while `body` runs. By default, they have the same list of members, in different orders.
-    private func withMembers(
+    func withMembers(
         _ count: Int = 3, running: Int? = nil,
         start: (Int, [DqliteAddress]) -> DqliteNodeConfiguration.Start = { .members($0 == 0 ? $1 : $1.reversed()) },
         _ body: ([Member]) async throws -> Void
@@ -108,19 +108,19 @@ private final class ByteLimit: ChannelInboundHandler {
         }
     }
 
-    private func withClient(_ members: [Member], _ body: (DqliteClient) async throws -> Void) async throws {
+    func withClient(_ members: [Member], _ body: (DqliteClient) async throws -> Void) async throws {
         var configuration = DqliteClientConfiguration(
             seeds: members.map(\.configuration.address), database: "test")
         configuration.callTimeout = .seconds(60)
         try await DqliteClient.withClient(configuration: configuration, logger: Self.logger, body)
     }
 
-    private func rows(_ client: DqliteClient) async throws -> [Int] {
+    func rows(_ client: DqliteClient) async throws -> [Int] {
         try await client.query("SELECT n FROM t ORDER BY n").decode(Int.self).collect()
     }
 
     /// Waits until all nodes are voters and have applied the same entries.
-    private func waitForVoters(_ members: [Member]) async throws {
+    func waitForVoters(_ members: [Member]) async throws {
         while true {
             let statuses = members.compactMap(\.node.status)
             if statuses.count == members.count, Set(statuses.map(\.appliedIndex)).count == 1,

@@ -95,6 +95,25 @@ import Testing
         #expect(RaftCodec.frames(of: .appendEntriesResult(result), allocator: allocator) == [frames[1]])
     }
 
+    @Test("a report follows the three words that older nodes read")
+    func reports() throws {
+        var message = Message.requestVoteResult(RequestVoteResult(term: Term(2), granted: false))
+        message.report.isDamaged = true
+        message.report.repair = .proceed
+        message.report.sightings = [
+            Sighting(node: NodeID(3), directory: DirectoryID(rawValue: 9), term: Term(2), index: LogIndex(70))
+        ]
+        var expected = ByteBuffer()
+        for word: UInt64 in [35, 72, 0, 0, 0, 0b1101, 32, 3, 9, 2, 70] {
+            expected.writeInteger(word, endianness: .little)
+        }
+        #expect(RaftCodec.frames(of: message, allocator: ByteBufferAllocator()).first == expected)
+        guard case .round(let mark) = try RaftCodec.message(expected) else {
+            throw SnapshotError(.malformed, "the report is missing")
+        }
+        #expect(mark.report == message.report)
+    }
+
     @Test("only SnapshotBegin starts a snapshot; C dqlite's InstallSnapshot is rejected")
     func snapshots() throws {
         let begin = ByteBuffer(integer: UInt64(64), endianness: .little)

@@ -222,6 +222,10 @@ public nonisolated struct Dqlite_RoundMark: Sendable {
 
   public var previousChecksum: UInt64 = 0
 
+  public var flags: UInt64 = 0
+
+  public var directories: Data = Data()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -798,7 +802,7 @@ nonisolated extension Dqlite_TimeoutNow: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension Dqlite_RoundMark: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RoundMark"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}round\0\u{1}promise\0\u{3}previous_checksum\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}round\0\u{1}promise\0\u{3}previous_checksum\0\u{1}flags\0\u{1}directories\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -809,6 +813,8 @@ nonisolated extension Dqlite_RoundMark: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.round) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.promise) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.previousChecksum) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.flags) }()
+      case 5: try { try decoder.decodeSingularBytesField(value: &self.directories) }()
       default: break
       }
     }
@@ -824,6 +830,12 @@ nonisolated extension Dqlite_RoundMark: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.previousChecksum != 0 {
       try visitor.visitSingularUInt64Field(value: self.previousChecksum, fieldNumber: 3)
     }
+    if self.flags != 0 {
+      try visitor.visitSingularUInt64Field(value: self.flags, fieldNumber: 4)
+    }
+    if !self.directories.isEmpty {
+      try visitor.visitSingularBytesField(value: self.directories, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -831,6 +843,8 @@ nonisolated extension Dqlite_RoundMark: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.round != rhs.round {return false}
     if lhs.promise != rhs.promise {return false}
     if lhs.previousChecksum != rhs.previousChecksum {return false}
+    if lhs.flags != rhs.flags {return false}
+    if lhs.directories != rhs.directories {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

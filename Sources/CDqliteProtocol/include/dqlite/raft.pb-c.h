@@ -261,7 +261,8 @@ struct  Dqlite__TimeoutNow
 /*
  * Contains the heartbeat round of the next message on the connection. For AppendEntries, this is the round that the
  * message belongs to. For AppendEntriesResult, it is the newest round that the sender has seen. Without a RoundMark,
- * the round is zero. If the message arrives in parts, its RoundMark directly precedes the last part.
+ * the round is zero. If the message arrives in parts, its RoundMark directly precedes the last part. The RoundMark
+ * of a RequestVote or a RequestVoteResult contains only `flags` and `directories`.
  */
 struct  Dqlite__RoundMark
 {
@@ -282,10 +283,23 @@ struct  Dqlite__RoundMark
    * 0x100000001b3, and XORed with itself, shifted right by 32 bits.
    */
   uint64_t previous_checksum;
+  /*
+   * Bit 0 means that the sender's databases are damaged, but its log is intact. Bit 1 means that the sender knows that
+   * its data directory has lost entries or votes. For AppendEntries, bit 2 means that the leader acts on these bits,
+   * and bit 3 means that the damaged receiver may now replace its data.
+   */
+  uint64_t flags;
+  /*
+   * The latest known states of the members' data directories. If the receiver's own directory is in an earlier state,
+   * it has lost data, and does not vote until it has caught up. Each state has four little-endian words: the Raft ID of
+   * the member, the ID of its directory or zero, a term that was durable in it, and the index of a committed entry that
+   * was durable in it.
+   */
+  ProtobufCBinaryData directories;
 };
 #define DQLITE__ROUND_MARK__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__round_mark__descriptor) \
-    , 0, 0, 0 }
+    , 0, 0, 0, 0, {0,NULL} }
 
 
 /*

@@ -4,7 +4,8 @@ public import DqliteWire
 
 /// Contains the heartbeat round of the next message on the connection. For AppendEntries, this is the round that the
 /// message belongs to. For AppendEntriesResult, it is the newest round that the sender has seen. Without a RoundMark,
-/// the round is zero. If the message arrives in parts, its RoundMark directly precedes the last part.
+/// the round is zero. If the message arrives in parts, its RoundMark directly precedes the last part. The RoundMark of
+/// a RequestVote or a RequestVoteResult contains only `flags` and `directories`.
 public struct RoundMark: Hashable, Sendable {
     /// Number of the heartbeat round.
     public var round: UInt64
@@ -16,6 +17,15 @@ public struct RoundMark: Hashable, Sendable {
     /// 0xcbf29ce484222325. For each 8 bytes (little-endian, padded with zeros), it is XORed with them, multiplied by
     /// 0x100000001b3, and XORed with itself, shifted right by 32 bits.
     public var previousChecksum: UInt64
+    /// Bit 0 means that the sender's databases are damaged, but its log is intact. Bit 1 means that the sender knows
+    /// that its data directory has lost entries or votes. For AppendEntries, bit 2 means that the leader acts on these
+    /// bits, and bit 3 means that the damaged receiver may now replace its data.
+    public var flags: UInt64 = 0
+    /// The latest known states of the members' data directories. If the receiver's own directory is in an earlier
+    /// state, it has lost data, and does not vote until it has caught up. Each state has four little-endian words: the
+    /// Raft ID of the member, the ID of its directory or zero, a term that was durable in it, and the index of a
+    /// committed entry that was durable in it.
+    public var directories: [UInt8] = []
 
     @inlinable
     public init(round: UInt64 = 0, promise: UInt64 = 0, previousChecksum: UInt64 = 0) {
@@ -36,7 +46,9 @@ extension RoundMark: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        40
+        var size = 56
+        size &+= roundedUpToWord(self.directories.count)
+        return size
     }
 
     @inlinable
@@ -46,6 +58,8 @@ extension RoundMark: DqliteMessage {
         writer.word(self.round)
         writer.word(self.promise)
         writer.word(self.previousChecksum)
+        writer.word(self.flags)
+        self.directories.withUnsafeBytes { writer.blob($0) }
         writer.closeLength(header)
     }
 
@@ -57,6 +71,8 @@ extension RoundMark: DqliteMessage {
         self.round = try header.word()
         self.promise = try header.word()
         self.previousChecksum = header.isAtEnd ? 0 : try header.word()
+        self.flags = header.isAtEnd ? 0 : try header.word()
+        self.directories = header.isAtEnd ? [] : [UInt8](try header.blobBytes())
     }
 }
 
@@ -69,6 +85,8 @@ extension RoundMark: ProtobufMessage {
         if self.round != 0 { size &+= 1 &+ varintSize(self.round) }
         if self.promise != 0 { size &+= 1 &+ varintSize(self.promise) }
         if self.previousChecksum != 0 { size &+= 1 &+ varintSize(self.previousChecksum) }
+        if self.flags != 0 { size &+= 1 &+ varintSize(self.flags) }
+        if !self.directories.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.directories.count) }
         return size
     }
 
@@ -77,6 +95,8 @@ extension RoundMark: ProtobufMessage {
         if self.round != 0 { writer.varint(self.round, key: ProtobufKey.round) }
         if self.promise != 0 { writer.varint(self.promise, key: ProtobufKey.promise) }
         if self.previousChecksum != 0 { writer.varint(self.previousChecksum, key: ProtobufKey.previousChecksum) }
+        if self.flags != 0 { writer.varint(self.flags, key: ProtobufKey.flags) }
+        if !self.directories.isEmpty { writer.bytes(self.directories, key: ProtobufKey.directories) }
     }
 
     @inlinable
@@ -87,6 +107,8 @@ extension RoundMark: ProtobufMessage {
             case ProtobufKey.round: self.round = try reader.varint()
             case ProtobufKey.promise: self.promise = try reader.varint()
             case ProtobufKey.previousChecksum: self.previousChecksum = try reader.varint()
+            case ProtobufKey.flags: self.flags = try reader.varint()
+            case ProtobufKey.directories: self.directories = [UInt8](try reader.bytes())
             default: try reader.skip(key)
             }
         }
@@ -99,5 +121,7 @@ extension RoundMark {
         @inlinable public static var round: UInt32 { 8 }
         @inlinable public static var promise: UInt32 { 16 }
         @inlinable public static var previousChecksum: UInt32 { 24 }
+        @inlinable public static var flags: UInt32 { 32 }
+        @inlinable public static var directories: UInt32 { 42 }
     }
 }

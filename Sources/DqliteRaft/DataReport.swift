@@ -1,0 +1,71 @@
+/// The information in a message about the data of its sender and of other members.
+/// Older nodes send no report, and ignore those of other nodes.
+public struct DataReport: Hashable, Sendable {
+    /// A leader's decision about a follower whose databases are damaged.
+    public enum Repair: Hashable, Sendable {
+        /// The sender is not a leader, or is too old to read reports.
+        case unsupported
+        /// The follower must keep its data.
+        case wait
+        /// The cluster no longer needs the follower's log and vote.
+        case proceed
+    }
+
+    /// Whether the databases of the sender are damaged. Its log is intact.
+    public var isDamaged = false
+    /// Whether the sender knows that its data directory has lost entries or votes.
+    public var isRestored = false
+    public var repair = Repair.unsupported
+    /// The latest states in which the sender knows the members' directories to have been.
+    public var sightings: [Sighting] = []
+
+    public init() {}
+}
+
+/// A state that was durable in a data directory. Neither number can decrease, unless the directory loses data.
+public struct Sighting: Hashable, Sendable {
+    public var node: NodeID
+    public var directory: DirectoryID?
+    public var term: Term
+    /// The index of a committed entry. Other entries prove nothing, because a leader may remove them.
+    public var index: LogIndex
+
+    public init(node: NodeID, directory: DirectoryID?, term: Term, index: LogIndex) {
+        self.node = node
+        self.directory = directory
+        self.term = term
+        self.index = index
+    }
+}
+
+extension Message {
+    /// The report of the message. Snapshots and requests to start an election have an empty one.
+    public var report: DataReport {
+        get {
+            switch self {
+            case .requestVote(let message): message.report
+            case .requestVoteResult(let message): message.report
+            case .appendEntries(let message): message.report
+            case .appendEntriesResult(let message): message.report
+            case .installSnapshot, .timeoutNow: DataReport()
+            }
+        }
+        set {
+            switch self {
+            case .requestVote(var message):
+                message.report = newValue
+                self = .requestVote(message)
+            case .requestVoteResult(var message):
+                message.report = newValue
+                self = .requestVoteResult(message)
+            case .appendEntries(var message):
+                message.report = newValue
+                self = .appendEntries(message)
+            case .appendEntriesResult(var message):
+                message.report = newValue
+                self = .appendEntriesResult(message)
+            case .installSnapshot, .timeoutNow: break
+            }
+        }
+    }
+}
