@@ -49,14 +49,17 @@ final class ResultSink: ResponseSink, PausedResult {
     private let allocator: ByteBufferAllocator
     private let maximumSize: Int
     private let eventLoop: any EventLoop
+    private let amend: @Sendable (Response.Body) -> Response.Body
     private let send: @Sendable (Output) -> Void
     private let state = Mutex(State())
 
     /// - Parameters:
     ///   - maximumSize: The maximum size of a part, in bytes.
+    ///   - amend: Called on any thread to add to a Failure what the engine does not know.
     ///   - send: Called on the event loop to send the responses.
     init(
         session: any StorageSession, budget: ResultBudget, maximumSize: Int, channel: any Channel,
+        amend: @escaping @Sendable (Response.Body) -> Response.Body = { $0 },
         send: @escaping @Sendable (Output) -> Void
     ) {
         self.session = session
@@ -64,6 +67,7 @@ final class ResultSink: ResponseSink, PausedResult {
         self.allocator = channel.allocator
         self.maximumSize = maximumSize
         self.eventLoop = channel.eventLoop
+        self.amend = amend
         self.send = send
     }
 
@@ -123,7 +127,7 @@ final class ResultSink: ResponseSink, PausedResult {
             guard error.code == FailureCode.interrupted, let reason = state.reason else { return error }
             return EngineError(code: reason.code, message: reason.message, outcome: error.outcome)
         }
-        self.end(with: error.response)
+        self.end(with: self.amend(error.response))
     }
 
     private func end(with response: Response.Body) {

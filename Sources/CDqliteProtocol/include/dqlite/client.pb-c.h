@@ -532,7 +532,8 @@ struct  Dqlite__FailureResponse
 {
   ProtobufCMessage base;
   /*
-   * An extended result code of SQLite, or a code that dqlite defines.
+   * An extended result code of SQLite, or a code that dqlite defines. The code is 0 for SQL without a statement, so
+   * recognize a failure by the kind of the response, never by its code.
    */
   uint64_t code;
   /*
@@ -544,8 +545,8 @@ struct  Dqlite__FailureResponse
    */
   Dqlite__WriteOutcome outcome;
   /*
-   * Reserved: the address of the leader, if the node knows it and is not the leader itself. Nodes do not set this field
-   * yet.
+   * For Failure 10250, the address of the leader, if the node knows that another node is the leader. Older nodes never
+   * set this field. If it is empty, send a LeaderRequest.
    */
   char *leader_address;
 };

@@ -284,8 +284,8 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             database: database, encoding: .protobuf, isStateless: isStateless, connection: ObjectIdentifier(self))
         let connection = NIOLoopBound(self, eventLoop: context.eventLoop)
         let sink = ResultSink(
-            session: session, budget: self.budget, maximumSize: self.node.limits.frameSize, channel: context.channel
-        ) { connection.value.send($0, in: slot) }
+            session: session, budget: self.budget, maximumSize: self.node.limits.frameSize, channel: context.channel,
+            amend: { [node] in node.namingLeader(in: $0) }, send: { connection.value.send($0, in: slot) })
         self.sinks[slot] = sink
         return sink
     }
@@ -435,7 +435,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private func write(_ response: Response.Body, requestID: UInt64) {
         guard let context = self.context else { return }
         var buffer = context.channel.allocator.buffer(capacity: 64)
-        buffer.writeEnvelope(Response(requestID: requestID, body: response))
+        buffer.writeEnvelope(Response(requestID: requestID, body: self.node.namingLeader(in: response)))
         context.write(self.wrapOutboundOut(buffer), promise: nil)
         self.needsFlush = true
     }

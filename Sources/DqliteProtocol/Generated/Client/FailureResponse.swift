@@ -4,14 +4,15 @@ public import DqliteWire
 
 /// The request failed.
 public struct FailureResponse: Hashable, Sendable {
-    /// An extended result code of SQLite, or a code that dqlite defines.
+    /// An extended result code of SQLite, or a code that dqlite defines. The code is 0 for SQL without a statement, so
+    /// recognize a failure by the kind of the response, never by its code.
     public var code: UInt64
     /// A human-readable message that says what failed and what to do.
     public var message: String
     /// The outcome of the write, if the request was a write.
     public var outcome: WriteOutcome
-    /// Reserved: the address of the leader, if the node knows it and is not the leader itself. Nodes do not set this
-    /// field yet.
+    /// For Failure 10250, the address of the leader, if the node knows that another node is the leader. Older nodes
+    /// never set this field. If it is empty, send a LeaderRequest.
     public var leaderAddress: String
 
     @inlinable
