@@ -19,6 +19,7 @@ let package = Package(
         .library(name: "DqliteNode", targets: ["DqliteNode"]),
         .library(name: "DqliteProtocol", targets: ["DqliteProtocol"]),
         .library(name: "CDqliteProtocol", targets: ["CDqliteProtocol"]),
+        .library(name: "CDqliteClient", targets: ["CDqliteClient"]),
         .library(name: "DqliteTesting", targets: ["DqliteTesting"]),
         .executable(name: "dqlite", targets: ["DqliteCommand"]),
         .plugin(name: "DqliteQueriesPlugin", targets: ["DqliteQueriesPlugin"]),
@@ -47,6 +48,9 @@ let package = Package(
             name: "DqliteFraming",
             dependencies: ["DqliteProtocol", "DqliteWire", .product(name: "NIOCore", package: "swift-nio")],
             swiftSettings: settings),
+
+        // The client for C and other languages. `make install-c` builds it without Swift.
+        .target(name: "CDqliteClient", dependencies: ["CDqliteProtocol"]),
 
         // Types that the client and the node share.
         .target(name: "DqliteMembership", swiftSettings: settings),

@@ -1,0 +1,96 @@
+// The life of a client, and its settings.
+#include "internal.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+// The defaults of DqliteClientConfiguration in Swift.
+static const int64_t default_options[DQLC_OPTION_COUNT] = {
+    [DQLITE_CLIENT_CALL_TIMEOUT_MS] = 5000,  [DQLITE_CLIENT_PROBE_TIMEOUT_MS] = 500,
+    [DQLITE_CLIENT_POLL_INTERVAL_MS] = 50,   [DQLITE_CLIENT_LIVENESS_TIMEOUT_MS] = 1000,
+    [DQLITE_CLIENT_INITIAL_BACKOFF_MS] = 50, [DQLITE_CLIENT_MAXIMUM_BACKOFF_MS] = 1000,
+};
+
+int dqlite_client_open(const char *addresses, const char *database, dqlite_client **result) {
+    dqlite_client *client = *result = calloc(1, sizeof *client);
+    if (!client) return DQLITE_CLIENT_NO_RESOURCES;
+    client->references = 1;
+    client->wake[0] = client->wake[1] = -1;
+    client->random = (uint64_t)dqlc_now() ^ (uintptr_t)client ^ (uint64_t)getpid() << 32;
+    atomic_init(&client->is_interrupted, false);
+    memcpy(client->options, default_options, sizeof default_options);
+
+    // Programs often pass the result of getenv().
+    int status = dqlc_addresses_parse(addresses ? addresses : "", &client->seeds, &client->error);
+    if (status != DQLITE_CLIENT_OK) return status;
+    if (!database || !*database) return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the database has no name");
+    client->database = strdup(database);
+    if (!client->database) return dqlc_fail_memory(&client->error);
+    int wake[2];
+    if (dqlc_socket_pair(wake) != 0) {
+        return dqlc_fail_errno(&client->error, DQLITE_CLIENT_NO_RESOURCES, "cannot create a socket", errno);
+    }
+    memcpy(client->wake, wake, sizeof wake);
+    client->is_open = true;
+    return DQLITE_CLIENT_OK;
+}
+
+void dqlite_client_close(dqlite_client *client) {
+    if (!client) return;
+    dqlc_disconnect(client);
+    if (client->is_open) {
+        close(client->wake[0]);
+        close(client->wake[1]);
+    }
+    client->is_open = false;
+    dqlc_release(client);
+}
+
+void dqlc_release(dqlite_client *client) {
+    if (--client->references > 0) return;
+    free(client->database);
+    free(client);
+}
+
+void dqlc_disconnect(dqlite_client *client) {
+    dqlc_link_close(client->link);
+    client->link = NULL;
+}
+
+int dqlc_enter(dqlite_client *client) {
+    if (!client->is_open) return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the client is not open");
+    if (client->reader) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_MISUSE,
+            "the rows of a statement are still being read; step to their end, or reset the statement");
+    }
+    atomic_store(&client->is_interrupted, false);
+    client->call = (struct dqlc_call){.deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS]};
+    return DQLITE_CLIENT_OK;
+}
+
+int dqlite_client_set_option(dqlite_client *client, int option, int64_t value) {
+    if (option < 0 || option >= DQLC_OPTION_COUNT) {
+        return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "unknown option %d", option);
+    }
+    if (value < 1 || value > INT32_MAX) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_MISUSE, "invalid value %lld for option %d: expected 1 to %d milliseconds",
+            (long long)value, option, INT32_MAX);
+    }
+    client->options[option] = value;
+    return DQLITE_CLIENT_OK;
+}
+
+int dqlite_client_set_transport(
+    dqlite_client *client, void *context, dqlite_client_open_hook *open, dqlite_client_read_hook *read,
+    dqlite_client_write_hook *write, dqlite_client_close_hook *close) {
+    if (!open || !read || !write || !close) {
+        return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transport needs all four hooks");
+    }
+    if (client->link) {
+        return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the client is connected; set the transport first");
+    }
+    client->transport = (struct dqlc_transport){context, open, read, write, close};
+    return DQLITE_CLIENT_OK;
+}

@@ -1,0 +1,196 @@
+// One request on the connection to the leader: its deadline, cancellation, flow control, and outcome.
+#include "internal.h"
+
+enum { SQLITE_INTERRUPT_CODE = 9 };
+
+// Ends the call with the client's error, whose outcome so far describes only the request.
+static int finish(dqlite_client *client) {
+    struct dqlc_error *error = &client->error;
+    if (client->is_in_doubt) {
+        error->outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
+    } else if (client->call.is_idempotent || (client->transaction && !client->call.may_commit)) {
+        error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
+    }
+    if (dqlc_is_about_leader(error)) dqlc_disconnect(client);
+    return error->code;
+}
+
+// Ends the call without a last response from the node.
+static int abandon(dqlite_client *client) {
+    dqlc_disconnect(client);
+    client->error.outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
+    return finish(client);
+}
+
+int dqlc_reject(dqlite_client *client, const char *problem) {
+    dqlc_fail(&client->error, DQLITE_CLIENT_PROTOCOL_ERROR, "%s", problem);
+    return abandon(client);
+}
+
+static void fail_canceled(dqlite_client *client) {
+    int code = client->call.cancellation;
+    dqlc_fail(&client->error, code, code == DQLITE_CLIENT_TIMEOUT ? "the node did not finish in time" : "interrupted");
+}
+
+int dqlc_send(dqlite_client *client, Dqlite__Request *request) {
+    request->window = DQLC_WINDOW;
+    int status = dqlc_link_queue(client->link, request, &client->error);
+    client->call.request_id = request->request_id;
+    client->call.window = DQLC_WINDOW;
+    return status;
+}
+
+void dqlc_notify(dqlite_client *client, Dqlite__Request *request) {
+    struct dqlc_error ignored;
+    if (!client->link) return;
+    // A node that asks for grants but does not read them must not fill the memory.
+    bool has_space = client->link->output.end - client->link->output.start < DQLC_MAXIMUM_ENVELOPE + DQLC_WINDOW;
+    if (has_space && dqlc_link_queue(client->link, request, &ignored) == DQLITE_CLIENT_OK) {
+        // If the connection is broken, the next read reports it.
+        dqlc_link_flush(client->link);
+    } else {
+        dqlc_disconnect(client);
+    }
+}
+
+void dqlc_cancel(dqlite_client *client, int code) {
+    if (client->call.cancellation) return;
+    client->call.cancellation = code;
+    Dqlite__CancelRequest cancel = DQLITE__CANCEL_REQUEST__INIT;
+    cancel.request_id = client->call.request_id;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.body_case = DQLITE__REQUEST__BODY_CANCEL;
+    request.cancel = &cancel;
+    dqlc_notify(client, &request);
+}
+
+// Enlarges the window to `size` bytes.
+static void grant(dqlite_client *client, int64_t size) {
+    if (size <= client->call.window) return;
+    Dqlite__GrantRequest grant = DQLITE__GRANT_REQUEST__INIT;
+    grant.request_id = client->call.request_id;
+    grant.bytes = (uint64_t)(size - client->call.window);
+    client->call.window = size;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.body_case = DQLITE__REQUEST__BODY_GRANT;
+    request.grant = &grant;
+    dqlc_notify(client, &request);
+}
+
+// Any response shows that the node is alive.
+static void ping(dqlite_client *client) {
+    Dqlite__LeaderRequest leader = DQLITE__LEADER_REQUEST__INIT;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.body_case = DQLITE__REQUEST__BODY_LEADER;
+    request.leader = &leader;
+    dqlc_notify(client, &request);
+}
+
+static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *failure) {
+    dqlc_fail_remotely(&client->error, failure);
+    if (strlen(failure->leader_address) < sizeof client->hint) strcpy(client->hint, failure->leader_address);
+    if (client->call.cancellation && failure->code == SQLITE_INTERRUPT_CODE) {
+        int outcome = client->error.outcome;
+        fail_canceled(client);
+        client->error.sqlite_code = SQLITE_INTERRUPT_CODE;
+        client->error.outcome = outcome;
+    }
+    return finish(client);
+}
+
+// Returns DQLITE_CLIENT_OK if the response is for the caller, and DQLC_AGAIN if the call continues without it.
+static int handle(dqlite_client *client, const Dqlite__Response *response) {
+    struct dqlc_call *call = &client->call;
+    if (response->request_id != call->request_id) return DQLC_AGAIN;
+    if (response->body_case == DQLITE__RESPONSE__BODY_BLOCKED) {
+        uint64_t size = response->blocked->bytes_needed;
+        if (size > DQLC_MAXIMUM_ENVELOPE + 4) return dqlc_reject(client, "a part of a result exceeds 64 MiB");
+        if (!call->cancellation) grant(client, size > DQLC_WINDOW ? (int64_t)size : DQLC_WINDOW);
+        return DQLC_AGAIN;
+    }
+    // Later versions may send other responses before the last one.
+    if (response->more && response->body_case != DQLITE__RESPONSE__BODY_ROWS) return DQLC_AGAIN;
+    if (response->body_case == DQLITE__RESPONSE__BODY_FAILURE) return handle_failure(client, response->failure);
+    if (response->body_case != call->expected) return dqlc_reject(client, "a response does not match its request");
+    if (response->body_case != DQLITE__RESPONSE__BODY_ROWS) return DQLITE_CLIENT_OK;
+
+    bool continues = response->more || response->rows->more;
+    call->window -= (int64_t)client->link->response_size;
+    if (!call->cancellation) {
+        response->rows->more = continues;
+        if (continues && call->window < DQLC_WINDOW / 2) grant(client, DQLC_WINDOW);
+        return DQLITE_CLIENT_OK;
+    }
+    if (continues) return DQLC_AGAIN;
+    // The statement has finished, but the program does not get all of its rows.
+    fail_canceled(client);
+    client->error.outcome = DQLITE_CLIENT_COMMITTED;
+    return finish(client);
+}
+
+int dqlc_receive(dqlite_client *client, Dqlite__Response **result) {
+    struct dqlc_call *call = &client->call;
+    int64_t liveness = client->options[DQLITE_CLIENT_LIVENESS_TIMEOUT_MS], check = dqlc_now() + liveness;
+    bool has_pinged = false, is_stopping = false;
+    for (;;) {
+        int64_t now = dqlc_now();
+        bool is_late = now >= call->deadline;
+        if (!is_stopping && (is_late || atomic_load(&client->is_interrupted))) {
+            // The node's response to the cancellation says whether a write was committed.
+            dqlc_cancel(client, is_late ? DQLITE_CLIENT_TIMEOUT : DQLITE_CLIENT_INTERRUPTED);
+            call->deadline = now + client->options[DQLITE_CLIENT_PROBE_TIMEOUT_MS];
+            is_stopping = true;
+        } else if (is_late) {
+            fail_canceled(client);
+            return abandon(client);
+        }
+        struct dqlc_link *link = client->link;
+        if (!link) {
+            dqlc_fail(&client->error, DQLITE_CLIENT_CONNECTION_LOST, "the connection was closed");
+            return abandon(client);
+        }
+
+        uint64_t progress = link->progress;
+        Dqlite__Response *response;
+        int status = dqlc_link_advance(link, &response, &client->error);
+        if (link->progress != progress) {
+            check = now + liveness;
+            has_pinged = false;
+        }
+        if (status == DQLITE_CLIENT_OK) {
+            status = handle(client, response);
+            if (status == DQLITE_CLIENT_OK) {
+                *result = response;
+                return status;
+            }
+            dqlc_response_free(response);
+            if (status != DQLC_AGAIN) return status;
+        } else if (status != DQLC_AGAIN) {
+            return abandon(client);
+        } else if (now >= check && has_pinged) {
+            dqlc_fail(&client->error, DQLITE_CLIENT_CONNECTION_LOST, "the leader did not respond to a liveness check");
+            return abandon(client);
+        } else if (now >= check) {
+            ping(client);
+            check = now + liveness;
+            has_pinged = true;
+        } else if (link->read_events) {
+            struct pollfd sockets[2] = {dqlc_link_pollfd(link)};
+            dqlc_wait(client, sockets, 1, check < call->deadline ? check : call->deadline);
+            link->read_events = 0;
+        }
+    }
+}
+
+void dqlc_check_connection(dqlite_client *client) {
+    // Only responses to notifications can be waiting, and there are few of them.
+    for (int count = 0; client->link && count < 16; count++) {
+        struct dqlc_error ignored;
+        Dqlite__Response *response;
+        client->link->read_events = 0;
+        int status = dqlc_link_advance(client->link, &response, &ignored);
+        if (status == DQLC_AGAIN) return;
+        if (status == DQLITE_CLIENT_OK) dqlc_response_free(response);
+        if (status != DQLITE_CLIENT_OK) dqlc_disconnect(client);
+    }
+}

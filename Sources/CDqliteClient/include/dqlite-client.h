@@ -1,0 +1,306 @@
+// libdqlite-client: a blocking client for clusters of swift-dqlite nodes.
+//
+// A client finds the leader of a cluster, sends statements to it, and finds the next leader after a failure.
+//
+// Results. Unless a function says otherwise, it returns DQLITE_CLIENT_OK or an error code. See "Errors" for details.
+//
+// Ownership. The library copies the strings and bytes that you pass, so they must be valid only during the call. It
+// owns the strings and bytes that it returns, and each function says how long they remain valid. Handles and strings
+// must not be NULL unless a function allows it.
+//
+// Threads. The library has no global state, installs no signal handler, and never raises SIGPIPE. Only one thread may
+// use a client and its statements at the same time; dqlite_client_interrupt() is the exception. Do not use a client in
+// the child of a fork(). To look up a host name within a deadline, the library starts a short-lived thread.
+//
+// Deadlines. Every call ends within DQLITE_CLIENT_CALL_TIMEOUT_MS, including all retries. If a request is still running
+// then, the client cancels it, and waits up to DQLITE_CLIENT_PROBE_TIMEOUT_MS longer to learn its outcome.
+//
+// Retries. If the leader fails or changes, the client repeats a statement if it only reads, or if it was certainly not
+// committed. It never repeats a write whose outcome is unknown, a statement in a transaction, or a query that has
+// returned a row.
+//
+// Compatibility. All types are opaque. Later versions may add functions, options, and error codes.
+#ifndef DQLITE_CLIENT_H
+#define DQLITE_CLIENT_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#if defined(__GNUC__)
+#define DQLITE_CLIENT_API __attribute__((visibility("default")))
+#else
+#define DQLITE_CLIENT_API
+#endif
+
+// A client of one database in a cluster. It has at most one connection, and runs one statement at a time.
+typedef struct dqlite_client dqlite_client;
+// A prepared statement with its parameters and its current row.
+typedef struct dqlite_client_stmt dqlite_client_stmt;
+// A list of the members of a cluster.
+typedef struct dqlite_client_members dqlite_client_members;
+
+// MARK: Errors
+
+enum {
+    DQLITE_CLIENT_OK = 0,
+    // SQLite or the node rejected the request. See dqlite_client_error_sqlite_code().
+    DQLITE_CLIENT_ERROR = 1,
+    // An argument is invalid, or the call is not allowed in this state. The client sent nothing.
+    DQLITE_CLIENT_MISUSE = 2,
+    // This process is out of memory or file descriptors.
+    DQLITE_CLIENT_NO_RESOURCES = 3,
+    // The SQL and its parameters exceed 64 MiB. The client sent nothing.
+    DQLITE_CLIENT_TOO_BIG = 4,
+    // The leader did not finish the request before the deadline.
+    DQLITE_CLIENT_TIMEOUT = 5,
+    // dqlite_client_interrupt() stopped the call.
+    DQLITE_CLIENT_INTERRUPTED = 6,
+    // The client found no leader before the deadline.
+    DQLITE_CLIENT_NO_LEADER = 7,
+    // The node is no longer the leader, or is shutting down.
+    DQLITE_CLIENT_LEADER_CHANGED = 8,
+    // The connection broke, or the node stopped responding.
+    DQLITE_CLIENT_CONNECTION_LOST = 9,
+    // The client or the node received bytes that violate the protocol.
+    DQLITE_CLIENT_PROTOCOL_ERROR = 10,
+    // The transaction has already ended. Call dqlite_client_rollback().
+    DQLITE_CLIENT_TRANSACTION_ENDED = 11,
+    // Not errors: the results of dqlite_client_step().
+    DQLITE_CLIENT_ROW = 100,
+    DQLITE_CLIENT_DONE = 101
+};
+
+// The outcome of a call that failed. In a transaction, it is the outcome of the whole transaction so far.
+enum {
+    // Nothing was committed.
+    DQLITE_CLIENT_NOT_COMMITTED = 1,
+    // The write was committed, and only a later step failed. Of several statements, at least one was committed.
+    DQLITE_CLIENT_COMMITTED = 2,
+    // The write may or may not be committed. Check the data before you repeat it.
+    DQLITE_CLIENT_OUTCOME_UNKNOWN = 3
+};
+
+// These functions describe the error of the last call on the client or on one of its statements, if that call failed.
+// Functions that return no error code leave the error unchanged, so you can roll back and finalize before you read it.
+// If `client` is NULL, they describe a lack of memory.
+
+// Returns the code that the call returned.
+DQLITE_CLIENT_API int dqlite_client_error_code(const dqlite_client *client);
+// Returns the node's code, which is an extended result code of SQLite or one of dqlite's own codes. Returns 0 if the
+// error did not come from a node, and 1 (SQLITE_ERROR) where the node sends 0, which it does for empty SQL.
+DQLITE_CLIENT_API int dqlite_client_error_sqlite_code(const dqlite_client *client);
+// Returns a message of at most 1023 bytes, never NULL. It is valid until the next call that returns an error code, or
+// until the client is closed.
+DQLITE_CLIENT_API const char *dqlite_client_error_message(const dqlite_client *client);
+// Returns the outcome of the write.
+DQLITE_CLIENT_API int dqlite_client_error_outcome(const dqlite_client *client);
+// Returns 1 if nothing was committed and the statement or transaction may succeed if you run it again, for example
+// because the leader failed or another client was writing. Returns 0 otherwise.
+DQLITE_CLIENT_API int dqlite_client_error_is_temporary(const dqlite_client *client);
+
+// MARK: Clients
+
+// Creates a client. It connects when a call needs the leader, so you can set options first.
+//
+// `addresses` lists 1 to 64 nodes, separated by commas or whitespace. Each is HOST:PORT, [IPV6]:PORT, or the path of a
+// Unix domain socket, which must contain a slash. The client learns the other members from the leader. The first
+// committed write creates the database.
+//
+// Even if this function fails, it stores a client in `*client`, which holds the error. Pass it to dqlite_client_close()
+// in any case. It is NULL only if there was no memory for it.
+DQLITE_CLIENT_API int dqlite_client_open(const char *addresses, const char *database, dqlite_client **client);
+
+// Closes the connection, which rolls back an open transaction, and frees the client. Does nothing if `client` is NULL.
+// You must still finalize the client's statements, before or after this call. Afterward, they can no longer run.
+DQLITE_CLIENT_API void dqlite_client_close(dqlite_client *client);
+
+// Connects to the leader now, unless the client has a connection. Other calls do this when they need to.
+DQLITE_CLIENT_API int dqlite_client_connect(dqlite_client *client);
+
+// Options, with their defaults. Each is a number of milliseconds from 1 to 2^31 - 1.
+enum {
+    // The time limit for a call (5000). Each dqlite_client_step() is a call of its own.
+    DQLITE_CLIENT_CALL_TIMEOUT_MS = 0,
+    // The time limit for connecting to a node, and for asking it for the leader (500). The client asks all nodes
+    // concurrently, so a silent node does not delay the search.
+    DQLITE_CLIENT_PROBE_TIMEOUT_MS = 1,
+    // The interval at which the client asks the nodes while there is no leader (50).
+    DQLITE_CLIENT_POLL_INTERVAL_MS = 2,
+    // The silence during a request after which the client checks the leader, and the time limit for the check (1000).
+    DQLITE_CLIENT_LIVENESS_TIMEOUT_MS = 3,
+    // The first pause between attempts (50). Pauses double, and each is shortened by up to half at random.
+    DQLITE_CLIENT_INITIAL_BACKOFF_MS = 4,
+    // The longest pause between attempts (1000).
+    DQLITE_CLIENT_MAXIMUM_BACKOFF_MS = 5
+};
+
+// Sets an option for all later calls.
+DQLITE_CLIENT_API int dqlite_client_set_option(dqlite_client *client, int option, int64_t value);
+
+// Stops the call that is running, or the query whose rows are being read. It fails with DQLITE_CLIENT_INTERRUPTED,
+// unless it finishes first. Otherwise, this function has no effect. Any thread and any signal handler may call it, but
+// not during or after dqlite_client_close().
+DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
+
+// MARK: Statements
+//
+// Outside a transaction, each statement is committed separately, and may run on another leader than the previous one.
+// The node therefore rejects statements that would leave state behind: BEGIN, TEMP objects, and PRAGMA settings.
+
+// Runs one or more statements without parameters, and discards their rows. The first error ends the call, and the
+// statements before it keep their effect.
+DQLITE_CLIENT_API int dqlite_client_exec(dqlite_client *client, const char *sql);
+
+// Lets the leader check one statement, and stores it in `*stmt`, or NULL if the call fails. The statement remains
+// usable when the leader changes, both inside and outside of transactions. Free it with dqlite_client_finalize().
+DQLITE_CLIENT_API int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_stmt **stmt);
+
+// Resets and frees a statement. Does nothing if `stmt` is NULL.
+DQLITE_CLIENT_API void dqlite_client_finalize(dqlite_client_stmt *stmt);
+
+// Returns the largest index of a parameter.
+DQLITE_CLIENT_API int dqlite_client_parameter_count(const dqlite_client_stmt *stmt);
+
+// These functions set a parameter for all later runs of the statement. The first parameter has the index 1. Unlike in
+// SQLite, a statement runs only if all of its parameters are set.
+DQLITE_CLIENT_API int dqlite_client_bind_null(dqlite_client_stmt *stmt, int index);
+DQLITE_CLIENT_API int dqlite_client_bind_int64(dqlite_client_stmt *stmt, int index, int64_t value);
+DQLITE_CLIENT_API int dqlite_client_bind_double(dqlite_client_stmt *stmt, int index, double value);
+// `size` is in bytes, and the text may contain NUL. If `size` is negative, the text ends at the first NUL. If `text` is
+// NULL, the parameter is NULL.
+DQLITE_CLIENT_API int dqlite_client_bind_text(dqlite_client_stmt *stmt, int index, const char *text, int64_t size);
+// If `size` is 0, the parameter is an empty BLOB, and `bytes` may be NULL.
+DQLITE_CLIENT_API int dqlite_client_bind_blob(dqlite_client_stmt *stmt, int index, const void *bytes, int64_t size);
+
+// Runs a statement, and discards its rows.
+DQLITE_CLIENT_API int dqlite_client_execute(dqlite_client_stmt *stmt);
+
+// Return the results of sqlite3_changes() and sqlite3_last_insert_rowid() for the last successful dqlite_client_exec()
+// or dqlite_client_execute().
+DQLITE_CLIENT_API int64_t dqlite_client_changes(const dqlite_client *client);
+DQLITE_CLIENT_API int64_t dqlite_client_last_insert_rowid(const dqlite_client *client);
+
+// MARK: Rows
+
+// Runs a statement or moves to its next row. Returns DQLITE_CLIENT_ROW, DQLITE_CLIENT_DONE, or an error code. After
+// anything but DQLITE_CLIENT_ROW, the next call runs the statement again.
+//
+// The node sends at most 256 KiB ahead, or one row if that is larger, so a result of any length needs constant memory.
+// Until the result has ended or is reset, other calls that need the node fail with DQLITE_CLIENT_MISUSE. To write while
+// you read, use a second client.
+DQLITE_CLIENT_API int dqlite_client_step(dqlite_client_stmt *stmt);
+
+// Discards the remaining rows, if there are any. Cancels a statement that only reads, and lets a write finish.
+DQLITE_CLIENT_API int dqlite_client_reset(dqlite_client_stmt *stmt);
+
+// Returns the number of columns, or 0 before the first dqlite_client_step(). The first column has the index 0.
+DQLITE_CLIENT_API int dqlite_client_column_count(const dqlite_client_stmt *stmt);
+// Returns the name of a column, or NULL if there is no such column. The name is valid until the statement runs again or
+// is finalized.
+DQLITE_CLIENT_API const char *dqlite_client_column_name(const dqlite_client_stmt *stmt, int column);
+
+// The types of values, with the same numbers as in SQLite.
+enum {
+    DQLITE_CLIENT_INTEGER = 1,
+    DQLITE_CLIENT_FLOAT = 2,
+    DQLITE_CLIENT_TEXT = 3,
+    DQLITE_CLIENT_BLOB = 4,
+    DQLITE_CLIENT_NULL = 5
+};
+
+// These functions read a value of the current row. If there is no such row or column, the value is NULL. Unlike in
+// SQLite, they do not convert between numbers and text, so check the type or use CAST.
+DQLITE_CLIENT_API int dqlite_client_column_type(const dqlite_client_stmt *stmt, int column);
+// Returns an INTEGER, a FLOAT that is rounded toward zero and clamped, or 0 for other types.
+DQLITE_CLIENT_API int64_t dqlite_client_column_int64(const dqlite_client_stmt *stmt, int column);
+// Returns a FLOAT, the nearest value to an INTEGER, or 0 for other types.
+DQLITE_CLIENT_API double dqlite_client_column_double(const dqlite_client_stmt *stmt, int column);
+// Return the bytes of a TEXT or BLOB, followed by a NUL, or NULL for other types. The bytes are valid until the next
+// dqlite_client_step(), dqlite_client_reset(), or dqlite_client_finalize() of this statement.
+DQLITE_CLIENT_API const char *dqlite_client_column_text(const dqlite_client_stmt *stmt, int column);
+DQLITE_CLIENT_API const void *dqlite_client_column_blob(const dqlite_client_stmt *stmt, int column);
+// Returns the size of a TEXT or BLOB in bytes, without the added NUL, or 0 for other types.
+DQLITE_CLIENT_API int64_t dqlite_client_column_size(const dqlite_client_stmt *stmt, int column);
+
+// MARK: Transactions
+
+enum {
+    // Acquires the write lock first. Use this for transactions that write.
+    DQLITE_CLIENT_IMMEDIATE = 0,
+    // Acquires the write lock with the first write, which fails if the data has changed since the first read.
+    DQLITE_CLIENT_DEFERRED = 1
+};
+
+// Begins a transaction. All statements belong to it until you call dqlite_client_commit() or dqlite_client_rollback().
+// If it ends earlier, for example because the leader fails, they fail instead of being committed separately. They may
+// use savepoints and TEMP objects, which end with the transaction, but must not be COMMIT or ROLLBACK.
+DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
+
+// Commits the transaction. Unless the result is DQLITE_CLIENT_MISUSE, the transaction has ended afterward. If the call
+// fails, the outcome says whether it was committed.
+DQLITE_CLIENT_API int dqlite_client_commit(dqlite_client *client);
+
+// Rolls back the transaction, and first resets the statement whose rows are being read. If the node does not confirm
+// the rollback, the client closes the connection, which has the same effect. Does nothing outside a transaction.
+DQLITE_CLIENT_API void dqlite_client_rollback(dqlite_client *client);
+
+// MARK: Members
+
+// The roles of members.
+enum { DQLITE_CLIENT_VOTER = 0, DQLITE_CLIENT_STANDBY = 1, DQLITE_CLIENT_SPARE = 2 };
+
+// Asks the leader for the members of the cluster, and stores them in `*members`, or NULL if the call fails. The list is
+// independent of the client. Free it with dqlite_client_members_free().
+DQLITE_CLIENT_API int dqlite_client_list_members(dqlite_client *client, dqlite_client_members **members);
+// Frees a list and its addresses. Does nothing if `members` is NULL.
+DQLITE_CLIENT_API void dqlite_client_members_free(dqlite_client_members *members);
+DQLITE_CLIENT_API int dqlite_client_members_count(const dqlite_client_members *members);
+// These functions describe a member. The first has the index 0. If there is no such member, they return 0, NULL, or -1.
+DQLITE_CLIENT_API uint64_t dqlite_client_members_id(const dqlite_client_members *members, int index);
+DQLITE_CLIENT_API const char *dqlite_client_members_address(const dqlite_client_members *members, int index);
+DQLITE_CLIENT_API int dqlite_client_members_role(const dqlite_client_members *members, int index);
+
+// Returns the address at which the client is connected to the leader, or NULL if it has no connection. The address is
+// valid until the next call that needs the node.
+DQLITE_CLIENT_API const char *dqlite_client_leader_address(const dqlite_client *client);
+
+// MARK: Transports
+//
+// A transport wraps each connection, for example in TLS. The library connects the socket, waits for it, and closes it.
+// The hooks run on the calling thread with SIGPIPE suppressed. They must not block or call this library.
+
+// Results of the hooks for reading and writing, in addition to a number of bytes.
+enum {
+    // Call the hook again when the socket is readable.
+    DQLITE_CLIENT_WANT_READ = -1,
+    // Call the hook again when the socket is writable.
+    DQLITE_CLIENT_WANT_WRITE = -2,
+    // The connection is broken.
+    DQLITE_CLIENT_IO_FAILED = -3
+};
+
+// Returns a stream for a connected, nonblocking socket, or NULL if that fails. `address` is valid only during the call.
+// A handshake belongs in the first reads and writes.
+typedef void *dqlite_client_open_hook(void *context, int socket, const char *address);
+// Reads up to `size` bytes, and returns their number. Returns 0 at the end of the stream.
+typedef int64_t dqlite_client_read_hook(void *stream, void *bytes, size_t size);
+// Writes up to `size` bytes, and returns their number. After a WANT result, the next call starts with the same bytes,
+// but they may have moved, and more may follow. With OpenSSL, set SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER.
+typedef int64_t dqlite_client_write_hook(void *stream, const void *bytes, size_t size);
+// Frees a stream. It must not close the socket.
+typedef void dqlite_client_close_hook(void *stream);
+
+// Sets the transport. The client must not have a connection yet. `context` must be valid until the client is closed.
+DQLITE_CLIENT_API int dqlite_client_set_transport(
+    dqlite_client *client, void *context, dqlite_client_open_hook *open, dqlite_client_read_hook *read,
+    dqlite_client_write_hook *write, dqlite_client_close_hook *close);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,287 @@
+// Declarations that the files of the library share. Include this header first, because it selects the POSIX functions.
+#ifndef DQLITE_CLIENT_INTERNAL_H
+#define DQLITE_CLIENT_INTERNAL_H
+
+#ifndef _POSIX_C_SOURCE
+#define _POSIX_C_SOURCE 200809L
+#endif
+#define _DARWIN_C_SOURCE 1
+
+#include <poll.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "dqlite-client.h"
+#include "dqlite/envelope.pb-c.h"
+
+enum {
+    // An internal result: wait for the socket, then call the function again.
+    DQLC_AGAIN = -1,
+    DQLC_OPTION_COUNT = DQLITE_CLIENT_MAXIMUM_BACKOFF_MS + 1,
+    DQLC_MAXIMUM_ENVELOPE = 64 << 20,
+    // The number of bytes of a result that the node may send ahead.
+    DQLC_WINDOW = 256 << 10,
+    // The longest list of seeds, and of remembered members.
+    DQLC_MAXIMUM_ADDRESSES = 64,
+    // The space for the longest host name, a port, and a NUL.
+    DQLC_ADDRESS_SIZE = 264,
+    // The number of IP addresses that the client uses for one host name.
+    DQLC_MAXIMUM_ENDPOINTS = 8,
+};
+
+// MARK: error.c
+
+struct dqlc_error {
+    int code;
+    int sqlite_code;
+    int outcome;
+    char message[1024];
+};
+
+// Sets an error with the outcome "not committed", and returns its code. No argument may point into `error`.
+__attribute__((format(printf, 3, 4))) int dqlc_fail(struct dqlc_error *error, int code, const char *format, ...);
+// Sets the error "<action>: <text for the errno value>".
+int dqlc_fail_errno(struct dqlc_error *error, int code, const char *action, int number);
+int dqlc_fail_memory(struct dqlc_error *error);
+// Sets the error that a node has sent.
+int dqlc_fail_remotely(struct dqlc_error *error, const Dqlite__FailureResponse *failure);
+// Returns whether the client must search for the leader again after this error.
+bool dqlc_is_about_leader(const struct dqlc_error *error);
+
+// MARK: address.c
+
+struct dqlc_addresses {
+    size_t count;
+    char items[DQLC_MAXIMUM_ADDRESSES][DQLC_ADDRESS_SIZE];
+};
+
+// The parts of an address. For a Unix domain socket, `host` is the path and `port` is empty.
+struct dqlc_address {
+    char host[DQLC_ADDRESS_SIZE];
+    char port[6];
+};
+
+bool dqlc_address_parse(const char *text, struct dqlc_address *address);
+int dqlc_addresses_parse(const char *text, struct dqlc_addresses *addresses, struct dqlc_error *error);
+
+// MARK: dial.c
+
+struct dqlc_endpoints {
+    // The result of getaddrinfo.
+    int status;
+    unsigned count;
+    socklen_t sizes[DQLC_MAXIMUM_ENDPOINTS];
+    struct sockaddr_storage items[DQLC_MAXIMUM_ENDPOINTS];
+};
+
+// A connection that is being made.
+struct dqlc_dial {
+    // The socket to wait for: until it is readable during the lookup of a name, and until it is writable afterward.
+    int socket;
+    bool is_resolving;
+    struct dqlc_endpoints endpoints;
+    size_t bytes_resolved;
+    unsigned tried;
+    // Counts across attempts, so that an endpoint that never responds does not hide the others.
+    unsigned next;
+};
+
+// Both return DQLC_AGAIN while the caller must wait. After DQLITE_CLIENT_OK, `socket` is connected. The caller closes
+// `socket` unless it is -1.
+int dqlc_dial_start(struct dqlc_dial *dial, const char *address, struct dqlc_error *error);
+int dqlc_dial_continue(struct dqlc_dial *dial, struct dqlc_error *error);
+
+// MARK: socket.c
+
+struct dqlc_transport {
+    void *context;
+    dqlite_client_open_hook *open;
+    dqlite_client_read_hook *read;
+    dqlite_client_write_hook *write;
+    dqlite_client_close_hook *close;
+};
+
+// A connected socket. Without a transport, `stream` is NULL.
+struct dqlc_stream {
+    int socket;
+    const struct dqlc_transport *transport;
+    void *stream;
+};
+
+// Both create nonblocking sockets that child processes do not inherit. They return -1 and set errno if they fail.
+int dqlc_socket(int family);
+int dqlc_socket_pair(int sockets[2]);
+// These return the same values as the hooks of a transport.
+int64_t dqlc_stream_read(struct dqlc_stream *stream, void *bytes, size_t size);
+int64_t dqlc_stream_write(struct dqlc_stream *stream, const void *bytes, size_t size);
+bool dqlc_stream_open(struct dqlc_stream *stream, const char *address);
+void dqlc_stream_close(struct dqlc_stream *stream);
+
+// MARK: link.c
+
+struct dqlc_buffer {
+    uint8_t *bytes;
+    size_t start, end, capacity;
+};
+
+// A connection that carries envelopes. Its functions never block.
+struct dqlc_link {
+    struct dqlc_stream stream;
+    struct dqlc_buffer input, output;
+    // The events of poll() that reading and writing wait for. If `read_events` is 0, reading need not wait.
+    short read_events, write_events;
+    // Changes when bytes arrive, or when the socket accepts a part of a long request.
+    uint64_t progress;
+    uint64_t last_request_id;
+    // The size of the last response, as it counts toward a window.
+    size_t response_size;
+    char address[DQLC_ADDRESS_SIZE];
+};
+
+// Takes over the socket, even if it fails and returns NULL.
+struct dqlc_link *
+dqlc_link_open(int socket, const char *address, const struct dqlc_transport *transport, struct dqlc_error *error);
+void dqlc_link_close(struct dqlc_link *link);
+// Gives the request the next ID, and adds it to the output.
+int dqlc_link_queue(struct dqlc_link *link, Dqlite__Request *request, struct dqlc_error *error);
+// Writes the output, and returns the next response or DQLC_AGAIN. After an error, the link is unusable.
+int dqlc_link_advance(struct dqlc_link *link, Dqlite__Response **response, struct dqlc_error *error);
+// Writes as much of the output as the socket accepts. Returns false if the connection is broken.
+bool dqlc_link_flush(struct dqlc_link *link);
+struct pollfd dqlc_link_pollfd(const struct dqlc_link *link);
+// Every bytes field of a response is followed by a NUL, and all of its parts come from malloc().
+void dqlc_response_free(Dqlite__Response *response);
+
+// MARK: sql.c
+
+struct dqlc_sql_traits {
+    // Whether it is certain that the text is a single statement that only reads.
+    bool only_reads;
+    // Whether one of the statements may be COMMIT.
+    bool may_commit;
+};
+
+struct dqlc_sql_traits dqlc_sql_scan(const char *sql);
+
+// MARK: client.c
+
+// The request that the client is waiting for.
+struct dqlc_call {
+    // Whether it is safe to run the request twice.
+    bool is_idempotent;
+    // Whether the request may commit the open transaction.
+    bool may_commit;
+    Dqlite__Response__BodyCase expected;
+    uint64_t request_id;
+    int64_t deadline;
+    // The number of bytes of rows that the node may still send.
+    int64_t window;
+    // The error code for which the client has canceled the request, or DQLITE_CLIENT_OK.
+    int cancellation;
+};
+
+struct dqlite_client {
+    char *database;
+    struct dqlc_addresses seeds, members;
+    // The leader that the last "not leader" named, or an empty string.
+    char hint[DQLC_ADDRESS_SIZE];
+    int64_t options[DQLC_OPTION_COUNT];
+    struct dqlc_transport transport;
+    // The connection to the leader, or NULL. If it is NULL in a transaction, the transaction is lost.
+    struct dqlc_link *link;
+    struct dqlc_call call;
+    // The statement whose rows the program is reading, or NULL.
+    dqlite_client_stmt *reader;
+    // The session of the open transaction, or 0.
+    uint64_t transaction;
+    // Whether a statement of the program may have committed the open transaction.
+    bool is_in_doubt;
+    uint64_t last_session_id;
+    int64_t changes, last_insert_rowid;
+    uint64_t random;
+    // dqlite_client_interrupt() sets the flag, and writes to the second socket to end a wait.
+    atomic_bool is_interrupted;
+    int wake[2];
+    // The program's handle and its statements each keep the memory of the client.
+    size_t references;
+    bool is_open;
+    struct dqlc_error error;
+};
+
+// Fails unless the client can start a call. Starts the call's time limit.
+int dqlc_enter(dqlite_client *client);
+void dqlc_disconnect(dqlite_client *client);
+void dqlc_release(dqlite_client *client);
+
+// MARK: wait.c
+
+// Returns the time of a monotonic clock in milliseconds.
+int64_t dqlc_now(void);
+// Waits for the sockets, an interrupt, or a time. `sockets` needs space for one more element.
+void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int64_t until);
+// Returns 50 to 100 percent of a duration.
+int64_t dqlc_jitter(dqlite_client *client, int64_t duration);
+// Returns the next pause. `*backoff` is 0 before the first one.
+int64_t dqlc_backoff(dqlite_client *client, int64_t *backoff);
+
+// MARK: search.c
+
+// Connects to the leader and opens the database, before the deadline of the call.
+int dqlc_search(dqlite_client *client);
+
+// MARK: exchange.c
+
+// Sends the request of the call on the client's connection.
+int dqlc_send(dqlite_client *client, Dqlite__Request *request);
+// Waits for the next response of the expected kind. After an error, the request is over, and the error has an outcome.
+int dqlc_receive(dqlite_client *client, Dqlite__Response **response);
+// Sends a request whose response does not matter. Disconnects if that fails.
+void dqlc_notify(dqlite_client *client, Dqlite__Request *request);
+// Asks the node to stop the call. `code` is the error that the call then returns.
+void dqlc_cancel(dqlite_client *client, int code);
+// Ends the call because of a response that violates the protocol.
+int dqlc_reject(dqlite_client *client, const char *problem);
+// Disconnects if the node has closed the idle connection.
+void dqlc_check_connection(dqlite_client *client);
+
+// MARK: retry.c
+
+// Sends a request to the leader, in the open transaction if there is one, and returns its first response. Repeats it
+// while that is safe. Call dqlc_enter() first. The caller frees the response.
+int dqlc_run(
+    dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response__BodyCase expected,
+    Dqlite__Response **response);
+
+// MARK: transaction.c
+
+// Ends a session without waiting for the node.
+void dqlc_close_session(dqlite_client *client, uint64_t session_id);
+
+// MARK: statement.c and rows.c
+
+struct dqlite_client_stmt {
+    dqlite_client *client;
+    char *sql;
+    struct dqlc_sql_traits traits;
+    size_t parameter_count;
+    Dqlite__Value *values;
+    // Points to each value that is set, and is NULL for the others.
+    Dqlite__Value **parameters;
+    size_t column_count;
+    ProtobufCBinaryData *columns;
+    // The part of the result that contains the current row, or NULL.
+    Dqlite__Response *part;
+    // The index of the first value of the current row in this part.
+    size_t position;
+};
+
+// Fails unless the statement can run. Starts the call's time limit.
+int dqlc_enter_statement(dqlite_client_stmt *stmt);
+void dqlc_free_columns(dqlite_client_stmt *stmt);
+// Resets a statement, and leaves the client's error unchanged.
+void dqlc_reset_quietly(dqlite_client_stmt *stmt);
+
+#endif

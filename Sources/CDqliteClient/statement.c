@@ -1,0 +1,194 @@
+// Statements and their parameters.
+//
+// A statement is its SQL text. The node caches compiled statements by their text, so the client needs no statement IDs,
+// which would be lost with each session and each leader.
+#include "internal.h"
+
+// SQLite allows 32,766 parameters by default, and 250,000 on Debian.
+enum { MAXIMUM_PARAMETERS = 1 << 18 };
+
+static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct dqlc_sql_traits traits) {
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
+    request.exec_sql = exec;
+    Dqlite__Response *response;
+    int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_RESULT, &response);
+    if (status != DQLITE_CLIENT_OK) return status;
+    client->changes = (int64_t)response->result->rows_affected;
+    client->last_insert_rowid = response->result->last_insert_rowid;
+    dqlc_response_free(response);
+    return status;
+}
+
+int dqlite_client_exec(dqlite_client *client, const char *sql) {
+    int status = dqlc_enter(client);
+    if (status != DQLITE_CLIENT_OK) return status;
+    Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
+    exec.sql = (char *)sql;
+    return execute(client, &exec, dqlc_sql_scan(sql));
+}
+
+int dqlc_enter_statement(dqlite_client_stmt *stmt) {
+    for (size_t index = 0; index < stmt->parameter_count; index++) {
+        if (stmt->parameters[index]) continue;
+        return dqlc_fail(&stmt->client->error, DQLITE_CLIENT_MISUSE, "parameter %zu is not set; bind it", index + 1);
+    }
+    return dqlc_enter(stmt->client);
+}
+
+int dqlite_client_execute(dqlite_client_stmt *stmt) {
+    int status = dqlc_enter_statement(stmt);
+    if (status != DQLITE_CLIENT_OK) return status;
+    Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
+    exec.sql = stmt->sql;
+    exec.n_parameters = stmt->parameter_count;
+    exec.parameters = stmt->parameters;
+    return execute(stmt->client, &exec, stmt->traits);
+}
+
+int64_t dqlite_client_changes(const dqlite_client *client) {
+    return client->changes;
+}
+
+int64_t dqlite_client_last_insert_rowid(const dqlite_client *client) {
+    return client->last_insert_rowid;
+}
+
+// Lets the node compile the statement, which needs a session, and releases it again.
+static int count_parameters(dqlite_client *client, const char *sql, uint64_t *count) {
+    Dqlite__PrepareRequest prepare = DQLITE__PREPARE_REQUEST__INIT;
+    prepare.sql = (char *)sql;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.session_id = ++client->last_session_id;
+    request.body_case = DQLITE__REQUEST__BODY_PREPARE;
+    request.prepare = &prepare;
+    Dqlite__Response *response;
+    struct dqlc_sql_traits traits = {.only_reads = true};
+    int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_STATEMENT, &response);
+    if (!client->transaction) dqlc_close_session(client, request.session_id);
+    if (status != DQLITE_CLIENT_OK) return status;
+    *count = response->statement->parameter_count;
+    if (client->transaction) {
+        Dqlite__FinalizeRequest finalize = DQLITE__FINALIZE_REQUEST__INIT;
+        finalize.statement_id = response->statement->statement_id;
+        request.in_transaction = false;
+        request.body_case = DQLITE__REQUEST__BODY_FINALIZE;
+        request.finalize = &finalize;
+        dqlc_notify(client, &request);
+    }
+    dqlc_response_free(response);
+    return *count <= MAXIMUM_PARAMETERS ? status : dqlc_reject(client, "a statement has too many parameters");
+}
+
+int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_stmt **result) {
+    *result = NULL;
+    uint64_t count = 0;
+    int status = dqlc_enter(client);
+    if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, &count);
+    if (status != DQLITE_CLIENT_OK) return status;
+    dqlite_client_stmt *stmt = calloc(1, sizeof *stmt);
+    if (!stmt) return dqlc_fail_memory(&client->error);
+    stmt->client = client;
+    client->references++;
+    stmt->sql = strdup(sql);
+    stmt->traits = dqlc_sql_scan(sql);
+    // For a size of 0, calloc may return NULL.
+    stmt->values = calloc((size_t)count + 1, sizeof *stmt->values);
+    stmt->parameters = calloc((size_t)count + 1, sizeof *stmt->parameters);
+    if (!stmt->sql || !stmt->values || !stmt->parameters) {
+        dqlite_client_finalize(stmt);
+        return dqlc_fail_memory(&client->error);
+    }
+    stmt->parameter_count = (size_t)count;
+    *result = stmt;
+    return status;
+}
+
+static void unbind(dqlite_client_stmt *stmt, size_t index) {
+    Dqlite__Value *value = &stmt->values[index];
+    if (value->kind_case == DQLITE__VALUE__KIND_TEXT) free(value->text.data);
+    if (value->kind_case == DQLITE__VALUE__KIND_BLOB) free(value->blob.data);
+    *value = (Dqlite__Value)DQLITE__VALUE__INIT;
+    stmt->parameters[index] = NULL;
+}
+
+void dqlite_client_finalize(dqlite_client_stmt *stmt) {
+    if (!stmt) return;
+    dqlc_reset_quietly(stmt);
+    dqlc_free_columns(stmt);
+    for (size_t index = 0; index < stmt->parameter_count; index++) unbind(stmt, index);
+    dqlc_release(stmt->client);
+    free(stmt->parameters);
+    free(stmt->values);
+    free(stmt->sql);
+    free(stmt);
+}
+
+int dqlite_client_parameter_count(const dqlite_client_stmt *stmt) {
+    return (int)stmt->parameter_count;
+}
+
+// Replaces a parameter with a value of the given kind, and returns the value, or NULL if there is no such parameter.
+static Dqlite__Value *bind_kind(dqlite_client_stmt *stmt, int index, Dqlite__Value__KindCase kind) {
+    if (index < 1 || (size_t)index > stmt->parameter_count) {
+        dqlc_fail(
+            &stmt->client->error, DQLITE_CLIENT_MISUSE, "there is no parameter %d; the statement has %zu, from 1 on",
+            index, stmt->parameter_count);
+        return NULL;
+    }
+    unbind(stmt, (size_t)index - 1);
+    stmt->values[index - 1].kind_case = kind;
+    return stmt->parameters[index - 1] = &stmt->values[index - 1];
+}
+
+int dqlite_client_bind_null(dqlite_client_stmt *stmt, int index) {
+    Dqlite__Value *value = bind_kind(stmt, index, DQLITE__VALUE__KIND_NULL);
+    if (value) value->null = true;
+    return value ? DQLITE_CLIENT_OK : DQLITE_CLIENT_MISUSE;
+}
+
+int dqlite_client_bind_int64(dqlite_client_stmt *stmt, int index, int64_t integer) {
+    Dqlite__Value *value = bind_kind(stmt, index, DQLITE__VALUE__KIND_INTEGER);
+    if (value) value->integer = integer;
+    return value ? DQLITE_CLIENT_OK : DQLITE_CLIENT_MISUSE;
+}
+
+int dqlite_client_bind_double(dqlite_client_stmt *stmt, int index, double real) {
+    Dqlite__Value *value = bind_kind(stmt, index, DQLITE__VALUE__KIND_REAL);
+    if (value) value->real = real;
+    return value ? DQLITE_CLIENT_OK : DQLITE_CLIENT_MISUSE;
+}
+
+static int copy_bytes(ProtobufCBinaryData *copy, const void *bytes, int64_t size, struct dqlc_error *error) {
+    if (size < 0 || (size > 0 && !bytes)) {
+        return dqlc_fail(error, DQLITE_CLIENT_MISUSE, "a BLOB needs bytes, and a size that is not negative");
+    }
+    if (size > DQLC_MAXIMUM_ENVELOPE) {
+        return dqlc_fail(error, DQLITE_CLIENT_TOO_BIG, "a value of %lld bytes exceeds 64 MiB", (long long)size);
+    }
+    *copy = (ProtobufCBinaryData){(size_t)size, malloc((size_t)size + 1)};
+    if (!copy->data) return dqlc_fail_memory(error);
+    if (size > 0) memcpy(copy->data, bytes, (size_t)size);
+    return DQLITE_CLIENT_OK;
+}
+
+static int
+bind_bytes(dqlite_client_stmt *stmt, int index, Dqlite__Value__KindCase kind, const void *bytes, int64_t size) {
+    Dqlite__Value *value = bind_kind(stmt, index, kind);
+    if (!value) return DQLITE_CLIENT_MISUSE;
+    ProtobufCBinaryData *copy = kind == DQLITE__VALUE__KIND_TEXT ? &value->text : &value->blob;
+    *copy = (ProtobufCBinaryData){0, NULL};
+    int status = copy_bytes(copy, bytes, size, &stmt->client->error);
+    // If the program ignores the error, the statement must not run with a wrong value.
+    if (status != DQLITE_CLIENT_OK) unbind(stmt, (size_t)index - 1);
+    return status;
+}
+
+int dqlite_client_bind_text(dqlite_client_stmt *stmt, int index, const char *text, int64_t size) {
+    if (!text) return dqlite_client_bind_null(stmt, index);
+    return bind_bytes(stmt, index, DQLITE__VALUE__KIND_TEXT, text, size < 0 ? (int64_t)strlen(text) : size);
+}
+
+int dqlite_client_bind_blob(dqlite_client_stmt *stmt, int index, const void *bytes, int64_t size) {
+    return bind_bytes(stmt, index, DQLITE__VALUE__KIND_BLOB, bytes, size);
+}
