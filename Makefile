@@ -1,6 +1,6 @@
 # Each target installs the packages that it needs, or prints what to install. `make help` shows the text after `##`.
 .PHONY: help demo example service test test-long lint format generate check-schema simulate torture crash-test
-.PHONY: check-api compare-queries fuzz interop benchmark
+.PHONY: check-api compare-queries fuzz interop benchmark install-c test-c
 
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
@@ -21,12 +21,16 @@ service: ## Run three copies of a web service, and kill their leaders under HTTP
 	@scripts/install-dependencies sqlite
 	@scripts/service
 
+# DESTDIR, LIBDIR, CC, CPPFLAGS, CFLAGS, and LDFLAGS are optional.
+install-c: ## Install the client library for C, without Swift (PREFIX=/usr/local)
+	@scripts/install-c "$(or $(PREFIX),/usr/local)"
+
 test: ## Build everything and run all tests
 	@scripts/install-dependencies sqlite protobuf $(if $(filter Linux,$(shell uname)),c-dqlite)
 	@scripts/test
 
 test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=30)
-	@scripts/install-dependencies sqlite protobuf python c-dqlite
+	@scripts/install-dependencies sqlite protobuf python c-dqlite go-dqlite micromamba
 	@scripts/test-long $(or $(MINUTES),30)
 
 lint: ## Check formatting and prose, and run the linters for other languages
@@ -72,12 +76,17 @@ compare-queries: ## Compare inferred types with the results of random statements
 	@scripts/compare-queries --seconds $(or $(SECONDS),60)
 
 fuzz: ## Feed random bytes to the decoders (SECONDS_PER_TARGET=60)
+	@scripts/install-dependencies protobuf
 	@scripts/fuzz $(or $(SECONDS_PER_TARGET),60)
 
 interop: ## Test the node with an unmodified go-dqlite client
 	@scripts/install-dependencies sqlite go-dqlite
 	@scripts/interop
 
+test-c: ## Test the client library for C with sanitizers, faulty servers, and failovers
+	@scripts/install-dependencies sqlite protobuf python c-dqlite c-client
+	@scripts/test-clients c
+
 benchmark: ## Compare the speed of a node with plain SQLite, and of a cluster with C dqlite
-	@scripts/install-dependencies sqlite protobuf c-dqlite
+	@scripts/install-dependencies sqlite protobuf c-dqlite go-dqlite
 	@scripts/benchmark

@@ -1,0 +1,79 @@
+// The tests of libdqlite-client. run.py builds and starts this program.
+#include "support.h"
+
+#include <dirent.h>
+#include <time.h>
+
+void check(bool holds, const char *condition, const dqlite_client *client, const char *file, int line) {
+    if (holds) return;
+    fprintf(stderr, "%s:%d: error: %s\n", file, line, condition);
+    if (client) {
+        fprintf(
+            stderr, "code %d, SQLite's code %d, outcome %d: %s\n", dqlite_client_error_code(client),
+            dqlite_client_error_sqlite_code(client), dqlite_client_error_outcome(client),
+            dqlite_client_error_message(client));
+    }
+    _Exit(1);
+}
+
+bool has_error(const dqlite_client *client, int code, int outcome, const char *text) {
+    return dqlite_client_error_code(client) == code && dqlite_client_error_outcome(client) == outcome &&
+           strstr(dqlite_client_error_message(client), text);
+}
+
+dqlite_client *open_patiently(const char *addresses, const char *database) {
+    dqlite_client *client;
+    int status = dqlite_client_open(addresses, database, &client);
+    OK(status);
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 120000));
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS, 120000));
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_LIVENESS_TIMEOUT_MS, 120000));
+    return client;
+}
+
+dqlite_client_stmt *prepare(dqlite_client *client, const char *sql) {
+    dqlite_client_stmt *stmt;
+    OK(dqlite_client_prepare(client, sql, &stmt));
+    return stmt;
+}
+
+int64_t integer(dqlite_client *client, const char *sql) {
+    dqlite_client_stmt *stmt = prepare(client, sql);
+    ROW(stmt);
+    CHECK(dqlite_client_column_type(stmt, 0) == DQLITE_CLIENT_INTEGER);
+    int64_t value = dqlite_client_column_int64(stmt, 0);
+    DONE(stmt);
+    dqlite_client_finalize(stmt);
+    return value;
+}
+
+void pause_briefly(void) {
+    nanosleep(&(struct timespec){.tv_nsec = 2000000}, NULL);
+}
+
+static int open_files(void) {
+    int count = 0;
+    DIR *folder = opendir("/dev/fd");
+    CHECK(folder != NULL);
+    while (readdir(folder)) count++;
+    closedir(folder);
+    return count;
+}
+
+int main(int argc, char **argv) {
+    int files = open_files();
+    if (argc == 2 && strcmp(argv[1], "mocks") == 0) {
+        test_mocks();
+    } else if (argc == 3 && strcmp(argv[1], "statements") == 0) {
+        test_statements(argv[2]);
+    } else if (argc == 3 && strcmp(argv[1], "failover") == 0) {
+        test_failover(argv[2]);
+    } else {
+        fputs("usage: tests mocks | statements ADDRESSES | failover ADDRESSES\n", stderr);
+        return 2;
+    }
+    // A thread that has looked up a name may still be closing its socket.
+    for (int attempt = 0; attempt < 10000 && open_files() != files; attempt++) pause_briefly();
+    CHECK(open_files() == files);
+    return 0;
+}

@@ -1,0 +1,161 @@
+"""Tests libdqlite-client and the examples of docs/clients.md. Start this through scripts/test-clients.
+
+Usage: run.py DQLITE [PYTHON]
+
+With PYTHON, an interpreter that has the packages of requirements.txt, it tests the clients for Python and Go instead.
+"""
+
+import contextlib
+import os
+import pathlib
+import re
+import shlex
+import subprocess
+import sys
+import tempfile
+import threading
+
+from cluster import Cluster
+
+HERE = pathlib.Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
+BINDINGS = ROOT / "Sources/CDqliteProtocol"
+CLIENT = ROOT / "Sources/CDqliteClient"
+GUIDE = (ROOT / "docs/clients.md").read_text()
+WARNINGS = ["-Wall", "-Wextra", "-Werror"]
+# Tests that expect no errors need a leader that stays even on a busy machine. Tests that kill it should be fast.
+CALM = ["--election-timeout", "30s", "--commit-timeout", "60s"]
+QUICK = ["--election-timeout", "400ms", "--heartbeat-interval", "50ms"]
+TIME_LIMIT = 300
+
+
+def run(*command, **environment):
+    """Runs a command that must succeed, and returns its output."""
+    return subprocess.run(
+        command, env=os.environ | environment, stdout=subprocess.PIPE, text=True, check=True, timeout=TIME_LIMIT).stdout
+
+
+@contextlib.contextmanager
+def started(*command):
+    """Runs a command with pipes for its input and output, until the end of the block or the time limit."""
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1) as process:
+        timer = threading.Timer(TIME_LIMIT, process.kill)
+        timer.start()
+        try:
+            yield process
+        finally:
+            timer.cancel()
+            process.kill()
+
+
+def example(name, cluster):
+    """Saves the example of the guide whose first line is a comment with this file name."""
+    (code,) = re.findall(rf"^```\w+\n((?://|#) {re.escape(name)}\n.*?)^```$", GUIDE, re.MULTILINE | re.DOTALL)
+    addresses = {f"127.0.0.1:900{number}": address for number, address in enumerate(cluster.addresses, 1)}
+    pathlib.Path(name).write_text(re.sub(r"127\.0\.0\.1:900\d", lambda match: addresses[match[0]], code))
+    return name
+
+
+def expect(actual, expected):
+    assert actual == expected, f"expected {expected!r}, but got {actual!r}"
+
+
+def test_with_sanitizers(dqlite):
+    run("clang", "-fuse-ld=lld", "-g", "-O1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all",
+        "-pthread", *WARNINGS,
+        f"-I{CLIENT}/include", f"-I{BINDINGS}/include", *CLIENT.glob("*.c"), *HERE.glob("*.c"),
+        *(BINDINGS / f"{name}.pb-c.c" for name in ["client", "envelope", "value"]), "-lprotobuf-c", "-o", "tests")
+    run("./tests", "mocks")
+    with Cluster(dqlite, *CALM) as cluster:
+        run("./tests", "statements", cluster.members)
+    with Cluster(dqlite, *QUICK) as cluster, started("./tests", "failover", cluster.members) as tests:
+        for verb, address in map(str.split, tests.stdout):
+            {"kill": cluster.kill, "start": cluster.start}[verb](address)
+            tests.stdin.write("\n")
+        expect(tests.wait(), 0)
+
+
+def test_installation():
+    """Installs the library, and returns the flags for programs that use it."""
+    print("installation")
+    prefix = pathlib.Path("a prefix").resolve()
+    strict = " ".join(["-O2", "-Wpedantic", "-Wconversion", "-Wshadow", *WARNINGS])
+    # Swift is not in these folders.
+    run("make", "-s", "-C", ROOT, "install-c", f"PREFIX={prefix}", CFLAGS=strict, PATH="/usr/bin:/bin")
+    os.environ["PKG_CONFIG_PATH"] = f"{prefix}/lib/pkgconfig"
+    flags = [*shlex.split(run("pkg-config", "--cflags", "--libs", "dqlite-client")), f"-Wl,-rpath,{prefix}/lib"]
+
+    shared = prefix / "lib/libdqlite-client.so"
+    declared = re.findall(r"^DQLITE_CLIENT_API [^(;]*?(\w+)\(", (prefix / "include/dqlite-client.h").read_text(), re.M)
+    expect(sorted(run("nm", "-D", "--defined-only", "-j", shared).split()), sorted(declared))
+    expect([name for name in declared if not name.startswith("dqlite_client_")], [])
+    needed = re.findall(r"NEEDED.*\[(.*?)\.so", run("readelf", "-d", shared))
+    expect(set(needed) - {"libc", "libpthread"}, {"libprotobuf-c"})
+    # The library has no global state: none of its own symbols is in a writable section.
+    symbols = run("objdump", "-t", prefix / "lib/libdqlite-client.a")
+    expect(re.findall(r" O \.(?:bss|data|data\.rel|data\.rel\.local)\s.*", symbols), [])
+
+    source = "#include <dqlite.h>\n#include <dqlite-client.h>\nint main() { dqlite_client_close(nullptr); }\n"
+    pathlib.Path("both.cpp").write_text(source)
+    run("clang++", "-std=c++11", "-Wpedantic", *WARNINGS, "both.cpp", *flags, "-ldqlite", "-o", "both")
+    run("./both")
+    return flags
+
+
+def test_examples(dqlite, flags):
+    print("Examples/C")
+    source = ROOT / "Examples/C/visits.c"
+    assert len(source.read_text().splitlines()) <= 40
+    static = shlex.split(run("pkg-config", "--static", "--cflags", "--libs", "dqlite-client"))
+    run("cc", "-std=c11", *WARNINGS, source, "-Wl,-Bstatic", *static, "-Wl,-Bdynamic", "-o", "visits")
+    with Cluster(dqlite, *QUICK) as cluster:
+        expect(run("./visits", cluster.members, "1").split()[0], "1")
+        with started("./visits", cluster.members, "1000000000") as visits:
+            first_leader = None
+            for number, line in enumerate(visits.stdout, 1):
+                total, *_, leader = line.split()
+                expect(int(total), number)
+                if not first_leader:
+                    first_leader = leader
+                    cluster.kill(leader)
+                elif leader != first_leader:
+                    break
+            else:
+                raise AssertionError("the example ended before it found another leader")
+
+    print("docs/clients.md")
+    with Cluster(dqlite, *CALM) as cluster:
+        run("cc", "-std=c11", *WARNINGS, example("notes.c", cluster), *flags, "-o", "notes")
+        expect(run("./notes"), "1 hello\n")
+        (commands,) = re.findall(r"^```sh\n(mkdir[^`]*protoc [^`]*)```$", GUIDE, re.MULTILINE)
+        pathlib.Path("schema").symlink_to(ROOT / "schema")
+        run("sh", "-ec", commands)
+        expect(run(sys.executable, example("minimal.py", cluster), PYTHONPATH="generated"), "5000050000\n")
+
+
+def test_other_languages(dqlite, python):
+    with Cluster(dqlite, *CALM) as cluster:
+        for name in ["pool.py", "dbapi.py", "alchemy.py"]:
+            print(name)
+            expect(run(python, example(name, cluster)), "hello\n")
+        print("notes.go")
+        run("go", "build", "-o", "notes", example("notes.go", cluster),
+            GO111MODULE="off", GOFLAGS="", GOPATH="/usr/share/gocode")
+        expect(run("./notes"), "hello\n")
+        print("packages.py")
+        run(python, HERE / "packages.py", *cluster.addresses)
+
+
+def main():
+    sys.stdout.reconfigure(line_buffering=True)
+    dqlite, *python = map(os.path.abspath, sys.argv[1:])
+    with tempfile.TemporaryDirectory() as folder:
+        os.chdir(folder)
+        if python:
+            test_other_languages(dqlite, python[0])
+        else:
+            test_with_sanitizers(dqlite)
+            test_examples(dqlite, test_installation())
+
+
+main()

@@ -1,0 +1,36 @@
+// Checks that the test programs share. A failed check ends the program.
+#ifndef SUPPORT_H
+#define SUPPORT_H
+
+#include <dqlite-client.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define CHECK(condition) check(condition, #condition, NULL, __FILE__, __LINE__)
+// These need a variable `client`.
+#define CHECK_CLIENT(condition) check(condition, #condition, client, __FILE__, __LINE__)
+#define OK(call) CHECK_CLIENT((call) == DQLITE_CLIENT_OK)
+#define ROW(stmt) CHECK_CLIENT(dqlite_client_step(stmt) == DQLITE_CLIENT_ROW)
+#define DONE(stmt) CHECK_CLIENT(dqlite_client_step(stmt) == DQLITE_CLIENT_DONE)
+#define FAILS(call, code, outcome, text)                                                                               \
+    CHECK_CLIENT(                                                                                                      \
+        (call) == DQLITE_CLIENT_##code && has_error(client, DQLITE_CLIENT_##code, DQLITE_CLIENT_##outcome, text))
+#define RUN(test, ...) (fprintf(stderr, "%s\n", #test), test(__VA_ARGS__))
+
+void check(bool holds, const char *condition, const dqlite_client *client, const char *file, int line);
+bool has_error(const dqlite_client *client, int code, int outcome, const char *text);
+
+// Opens a client whose time limits are so long that a busy machine does not reach them.
+dqlite_client *open_patiently(const char *addresses, const char *database);
+dqlite_client_stmt *prepare(dqlite_client *client, const char *sql);
+// Returns the only value of a query.
+int64_t integer(dqlite_client *client, const char *sql);
+void pause_briefly(void);
+
+void test_mocks(void);
+void test_statements(const char *addresses);
+void test_failover(const char *addresses);
+
+#endif
