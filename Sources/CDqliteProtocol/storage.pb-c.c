@@ -412,6 +412,51 @@ void   dqlite__term_and_vote__free_unpacked
   assert(message->base.descriptor == &dqlite__term_and_vote__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__log_manifest__init
+                     (Dqlite__LogManifest         *message)
+{
+  static const Dqlite__LogManifest init_value = DQLITE__LOG_MANIFEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__log_manifest__get_packed_size
+                     (const Dqlite__LogManifest *message)
+{
+  assert(message->base.descriptor == &dqlite__log_manifest__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__log_manifest__pack
+                     (const Dqlite__LogManifest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__log_manifest__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__log_manifest__pack_to_buffer
+                     (const Dqlite__LogManifest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__log_manifest__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__LogManifest *
+       dqlite__log_manifest__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__LogManifest *)
+     protobuf_c_message_unpack (&dqlite__log_manifest__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__log_manifest__free_unpacked
+                     (Dqlite__LogManifest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__log_manifest__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__node_identity__init
                      (Dqlite__NodeIdentity         *message)
 {
@@ -1186,6 +1231,174 @@ const ProtobufCMessageDescriptor dqlite__term_and_vote__descriptor =
   dqlite__term_and_vote__field_indices_by_name,
   1,  dqlite__term_and_vote__number_ranges,
   (ProtobufCMessageInit) dqlite__term_and_vote__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__log_manifest__field_descriptors[11] =
+{
+  {
+    "magic",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, magic),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "format",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, format),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "checksum",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, checksum),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "version",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "log_id",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, log_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "first_segment",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, first_segment),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "last_segment",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, last_segment),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "synced_record",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, synced_record),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "term",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, term),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "voted_for",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LogManifest, voted_for),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "sizes",
+    11,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_UINT64,
+    offsetof(Dqlite__LogManifest, n_sizes),
+    offsetof(Dqlite__LogManifest, sizes),
+    NULL,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_PACKED,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__log_manifest__field_indices_by_name[] = {
+  2,   /* field[2] = checksum */
+  5,   /* field[5] = first_segment */
+  1,   /* field[1] = format */
+  6,   /* field[6] = last_segment */
+  4,   /* field[4] = log_id */
+  0,   /* field[0] = magic */
+  10,   /* field[10] = sizes */
+  7,   /* field[7] = synced_record */
+  8,   /* field[8] = term */
+  3,   /* field[3] = version */
+  9,   /* field[9] = voted_for */
+};
+static const ProtobufCIntRange dqlite__log_manifest__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 11 }
+};
+const ProtobufCMessageDescriptor dqlite__log_manifest__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.LogManifest",
+  "LogManifest",
+  "Dqlite__LogManifest",
+  "dqlite",
+  sizeof(Dqlite__LogManifest),
+  11,
+  dqlite__log_manifest__field_descriptors,
+  dqlite__log_manifest__field_indices_by_name,
+  1,  dqlite__log_manifest__number_ranges,
+  (ProtobufCMessageInit) dqlite__log_manifest__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__node_identity__field_descriptors[10] =

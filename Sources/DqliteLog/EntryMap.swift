@@ -19,7 +19,7 @@ struct EntryMap: Sendable {
     private(set) var previousTerm: Term
     private(set) var lastIndex: LogIndex
     /// The terms of the entries, each with the index of its first entry.
-    private var terms: [(first: LogIndex, term: Term)] = []
+    private(set) var terms: [(first: LogIndex, term: Term)] = []
     private var locations: [Location] = []
     /// Whether the next record needs its own location. After a truncation, reading forward from an earlier location
     /// would lead to the truncated entries.

@@ -9,13 +9,16 @@ internal import DqliteThreads
 ///
 /// You can call all methods from any thread. However, only one thread at a time may append entries or truncate the
 /// tail, because it must know the last entry. After a failed write or sync, the log can still be read, but methods that
-/// write throw ``LogError/failed(_:)``.
+/// write throw ``LogError/failed(_:)``. The log stops in the same way if it finds damage; see ``damage``.
 public final class Log: Sendable {
     private struct State: Sendable {
         var machine: LogMachine
         var worker: LogWorker?
         var files: [UInt64: any LogFile]
         var isStopped = false
+        /// Whether the log has no more owner, so that it must not write anything.
+        var isAbandoned = false
+        var damageHandler: (@Sendable (LogError) -> Void)?
     }
 
     /// The state of a log at one point in time.
@@ -38,6 +41,7 @@ public final class Log: Sendable {
 
     private let state: Monitor<State>
     private let termFiles: Monitor<TermFiles>
+    private let logScan = Monitor(LogScan())
     private let logID: UInt64
 
     /// The size of the torn write that was truncated when the log was opened, in bytes. Zero if there was none.
@@ -56,7 +60,7 @@ public final class Log: Sendable {
         do throws(LogFileError) {
             fileSystem = try LogDirectory(directory, archive: archive)
         } catch {
-            throw error.isDiskFull ? .noSpace(error) : .failed(error)
+            throw error.file == archive && !error.isDiskFull ? .failed(error) : LogError(reading: error)
         }
         try self.init(fileSystem: fileSystem, configuration: configuration)
     }
@@ -91,6 +95,7 @@ public final class Log: Sendable {
         self.state.withLock { state in
             _ = state.machine.stop(.closed)
             state.isStopped = true
+            state.isAbandoned = true
         }
         self.state.wake()
     }
@@ -98,7 +103,7 @@ public final class Log: Sendable {
     private static func run(_ monitor: Monitor<State>) {
         while true {
             let next = monitor.wait { state -> (LogMachine.Action, LogWorker)?? in
-                if state.isStopped { return .some(nil) }
+                if state.isStopped || state.machine.damage != nil { return .some(nil) }
                 guard let worker = state.worker, let action = state.machine.nextAction() else { return nil }
                 return (action, worker)
             }
@@ -109,7 +114,7 @@ public final class Log: Sendable {
                 switch action {
                 case .begin(let segment, _): state.files[segment.number] = worker.file
                 case .retire(let number): state.files[number] = nil
-                case .prepareSpare, .write: break
+                case .prepareSpare, .write, .saveManifest: break
                 }
                 state.worker = worker
                 return state.machine.finished(result)
@@ -117,8 +122,27 @@ public final class Log: Sendable {
             monitor.wake()
             for outcome in outcomes { outcome.completion(outcome.result) }
         }
+        Self.finish(monitor)
         monitor.withLock { $0.worker = nil }
         monitor.wake()
+    }
+
+    /// Saves the manifest for the last time, and reports damage. With this manifest, the next start notices if the
+    /// files lack anything that was durable.
+    private static func finish(_ monitor: Monitor<State>) {
+        var last = monitor.withLock { $0 }
+        guard !last.isAbandoned else { return }
+        // After a failed sync, nothing is synced again. If the manifest cannot be saved, the older one remains valid.
+        if last.machine.failure == .closed || last.machine.damage != nil {
+            _ = last.worker?.result(of: .saveManifest(last.machine.manifest))
+        }
+        guard let damage = last.machine.damage else { return }
+        let (outcomes, handler) = monitor.withLock { state in
+            defer { state.damageHandler = nil }
+            return (state.machine.stop(damage), state.damageHandler)
+        }
+        for outcome in outcomes { outcome.completion(outcome.result) }
+        handler?(damage)
     }
 
     /// Waits until all accepted records are durable, writes a mark record that proves this, and stops the log's thread.
@@ -155,7 +179,7 @@ public final class Log: Sendable {
                 throw .failed(error)
             }
         }
-        self.state.withLock { $0.machine.currentTerm = hardState.term }
+        self.state.withLock { $0.machine.hardState = hardState }
     }
 
     private func stop(_ error: LogError) {
@@ -197,7 +221,7 @@ public final class Log: Sendable {
         for entry in entries {
             precondition(entry.index == index.next, "the indexes of entries must be consecutive")
             precondition(
-                entry.term >= term && entry.term <= machine.currentTerm,
+                entry.term >= term && entry.term <= machine.hardState.term,
                 "the terms of entries must not decrease or exceed the saved term")
             (index, term) = (entry.index, entry.term)
         }
@@ -356,7 +380,8 @@ public final class Log: Sendable {
     ///
     /// - Parameter maximumSize: The maximum size of the entries in bytes. The first entry is returned even if it is
     ///   larger.
-    /// - Throws: ``LogError/notInLog(_:)`` if the log does not contain the first entry of the range.
+    /// - Throws: ``LogError/notInLog(_:)`` if the log does not contain the first entry of the range, or
+    ///   ``LogError/damaged(file:offset:reason:)``, which also stops the log.
     public func entries(in range: ClosedRange<LogIndex>, maximumSize: Int = 1 << 20) throws(LogError) -> [Entry] {
         enum Source {
             case memory([Entry])
@@ -376,7 +401,83 @@ public final class Log: Sendable {
         }
         switch source {
         case .memory(let entries): return entries
-        case .disk(let file, let part): return try part.read(file, logID: self.logID, maximumSize: maximumSize)
+        case .disk(let file, let part):
+            do throws(LogError) {
+                return try part.read(file, logID: self.logID, maximumSize: maximumSize)
+            } catch {
+                self.stop(ifDamage: error, in: part.segment)
+                throw error
+            }
+        }
+    }
+
+    // MARK: Damage
+
+    /// The damage that has stopped the log, or `nil` if the log works or has stopped for another reason.
+    public var damage: LogError? { self.state.withLock { $0.machine.damage } }
+
+    /// Sets a function that the log's thread calls once if damage stops the log. It must not block. If the log has
+    /// already stopped because of damage, this method calls it.
+    public func whenDamaged(_ handler: @escaping @Sendable (LogError) -> Void) {
+        let damage = self.state.withLock { state in
+            if state.machine.damage == nil { state.damageHandler = handler }
+            return state.machine.damage
+        }
+        if let damage { handler(damage) }
+    }
+
+    /// Stops the log if an error reports damage. The log's thread calls the completions, because a reader may hold
+    /// locks that they need.
+    ///
+    /// - Parameter segment: The segment in which the error occurred, if any.
+    /// - Returns: `false` if the error does not matter, because the log has removed the segment in the meantime.
+    @discardableResult
+    private func stop(ifDamage error: LogError, in segment: UInt64?) -> Bool {
+        defer { self.state.wake() }
+        return self.state.withLock { state in
+            if let segment, segment < state.machine.segments[0].number { return false }
+            if error.isDamage { state.machine.fail(error) }
+            return true
+        }
+    }
+
+    /// Verifies the next synced records, and checks that all files still have their names and sizes. Blocks on disk
+    /// I/O, but does not delay writes of records.
+    ///
+    /// - Parameter maximumSize: The approximate number of bytes to verify. The method verifies at least one record.
+    /// - Returns: `true` if a pass over the log has ended. The next call starts another one.
+    /// - Throws: ``LogError/damaged(file:offset:reason:)``, which also stops the log, or the error that has already
+    ///   stopped it.
+    public func scan(maximumSize: Int) throws(LogError) -> Bool {
+        let (parts, manifest) = try self.state.withLock { (state) throws(LogError) -> ([LogScan.Part], [any LogFile]) in
+            if let failure = state.machine.failure { throw failure }
+            let parts = state.machine.segmentsOnDisk.map { segment in
+                let isNewest = segment.number == state.machine.newestSegmentOnDisk
+                return LogScan.Part(
+                    segment: segment.number, file: state.files[segment.number]!,
+                    end: isNewest ? state.machine.durableEnd : segment.end)
+            }
+            return (parts, state.worker?.manifest.map { Array($0.files.values) } ?? [])
+        }
+        var segment: UInt64?
+        do throws(LogError) {
+            try self.termFiles.withLock { (files) throws(LogError) in
+                // A failed save leaves different contents in the files.
+                if let failure = self.failure { throw failure }
+                try files.files.verify()
+            }
+            for file in manifest { try LogScan.checkPlace(of: file) }
+            for part in parts {
+                segment = part.segment
+                try LogScan.checkPlace(of: part.file)
+            }
+            return try self.logScan.withLock { (scan) throws(LogError) -> Bool in
+                defer { segment = scan.segment }
+                return try scan.advance(over: parts, logID: self.logID, maximumSize: maximumSize)
+            }
+        } catch {
+            guard self.stop(ifDamage: error, in: segment) else { return false }
+            throw error
         }
     }
 }

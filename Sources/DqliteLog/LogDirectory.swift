@@ -10,9 +10,10 @@
 /// write to it.
 public final class LogDirectory: LogFileSystem {
     public let path: String
-    private let archive: String?
+    /// The path from the root, which remains valid if the process changes its working directory.
+    private let absolutePath: String
+    private let archive: LogArchive?
     private let directory: CInt
-    private let archiveDirectory: CInt
     private let lock: CInt
     private let isReadOnly: Bool
 
@@ -24,19 +25,16 @@ public final class LogDirectory: LogFileSystem {
     ///     missing. If `nil`, removed segments are deleted.
     public init(_ path: String, archive: String? = nil) throws(LogFileError) {
         self.path = path
-        self.archive = archive
         self.isReadOnly = false
-        self.directory = try Self.openDirectory(path)
-        if let archive {
-            do throws(LogFileError) {
-                self.archiveDirectory = try Self.openDirectory(archive)
-            } catch {
-                close(self.directory)
-                throw error
-            }
-        } else {
-            self.archiveDirectory = -1
+        let directory = try Self.openDirectory(path)
+        do throws(LogFileError) {
+            self.archive = try archive.map { (path) throws(LogFileError) in try LogArchive(path) }
+        } catch {
+            close(directory)
+            throw error
         }
+        self.directory = directory
+        self.absolutePath = Self.absolute(path)
         self.lock = openat(self.directory, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         // A lock from `flock` belongs to the open file. It therefore also excludes a second log in this process, and
         // the system releases it when the process ends.
@@ -50,7 +48,7 @@ public final class LogDirectory: LogFileSystem {
     init(reading path: String) throws(LogFileError) {
         self.path = path
         self.archive = nil
-        self.archiveDirectory = -1
+        self.absolutePath = Self.absolute(path)
         self.isReadOnly = true
         self.directory = platformOpen(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard self.directory >= 0 else { throw LogFileError(.open, file: path, code: errno) }
@@ -63,11 +61,17 @@ public final class LogDirectory: LogFileSystem {
 
     deinit {
         if self.lock >= 0 { close(self.lock) }
-        if self.archiveDirectory >= 0 { close(self.archiveDirectory) }
         if self.directory >= 0 { close(self.directory) }
     }
 
-    private static func openDirectory(_ path: String) throws(LogFileError) -> CInt {
+    private static func absolute(_ path: String) -> String {
+        guard let resolved = realpath(path, nil) else { return path }
+        defer { free(resolved) }
+        return String(cString: resolved)
+    }
+
+    /// Opens a directory, and creates it if it is missing.
+    static func openDirectory(_ path: String) throws(LogFileError) -> CInt {
         if mkdir(path, 0o700) == 0 {
             // Sync the parent directory, so that the new directory still exists after a power failure.
             let parent = platformOpen(path + "/..", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -83,8 +87,15 @@ public final class LogDirectory: LogFileSystem {
 
     private func filePath(_ name: String) -> String { self.path + "/" + name }
 
-    public func names() throws(LogFileError) -> [String] {
-        guard let stream = opendir(self.path) else { throw LogFileError(.list, file: self.path, code: errno) }
+    private func file(_ name: String, descriptor: CInt, size: Int) -> RealLogFile {
+        RealLogFile(
+            descriptor: descriptor, path: self.filePath(name), absolutePath: self.absolutePath + "/" + name, size: size)
+    }
+
+    public func names() throws(LogFileError) -> [String] { try Self.names(in: self.path) }
+
+    static func names(in path: String) throws(LogFileError) -> [String] {
+        guard let stream = opendir(path) else { throw LogFileError(.list, file: path, code: errno) }
         defer { closedir(stream) }
         var names: [String] = []
         while true {
@@ -96,28 +107,29 @@ public final class LogDirectory: LogFileSystem {
             }
             if name != ".", name != ".." { names.append(name) }
         }
-        guard errno == 0 else { throw LogFileError(.list, file: self.path, code: errno) }
+        guard errno == 0 else { throw LogFileError(.list, file: path, code: errno) }
         return names
     }
 
     public func create(_ name: String, size: Int) throws(LogFileError) -> any LogFile {
         let descriptor = openat(self.directory, name, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LogFileError(.create, file: self.filePath(name), code: errno) }
-        let file = RealLogFile(descriptor: descriptor, path: self.filePath(name), size: size)
+        let file = self.file(name, descriptor: descriptor, size: size)
         let code = platformAllocate(descriptor, size: size)
         guard code == 0 else { throw LogFileError(.allocate, file: file.path, code: code) }
         return file
     }
 
     public func open(_ name: String) throws(LogFileError) -> any LogFile {
-        let descriptor = openat(self.directory, name, (self.isReadOnly ? O_RDONLY : O_RDWR) | O_CLOEXEC)
+        // Do not wait if a named pipe has taken the place of the file.
+        let descriptor = openat(self.directory, name, (self.isReadOnly ? O_RDONLY : O_RDWR) | O_NONBLOCK | O_CLOEXEC)
         var status = stat()
         guard descriptor >= 0, fstat(descriptor, &status) == 0 else {
             let code = errno
             if descriptor >= 0 { close(descriptor) }
             throw LogFileError(.open, file: self.filePath(name), code: code)
         }
-        return RealLogFile(descriptor: descriptor, path: self.filePath(name), size: Int(status.st_size))
+        return self.file(name, descriptor: descriptor, size: Int(status.st_size))
     }
 
     public func rename(_ name: String, to newName: String) throws(LogFileError) {
@@ -133,11 +145,10 @@ public final class LogDirectory: LogFileSystem {
     }
 
     public func retire(_ name: String) throws(LogFileError) {
+        // The log no longer needs the file, so it does not matter if it is already missing.
+        if faccessat(self.directory, name, F_OK, 0) != 0, errno == ENOENT { return }
         guard let archive = self.archive else { return try self.remove(name) }
-        guard renameat(self.directory, name, self.archiveDirectory, name) == 0 else {
-            throw LogFileError(.rename, file: self.filePath(name), code: errno)
-        }
-        guard fsync(self.archiveDirectory) == 0 else { throw LogFileError(.sync, file: archive, code: errno) }
+        try archive.add(name, from: self.directory, path: self.filePath(name))
     }
 
     public func sync() throws(LogFileError) {
@@ -149,11 +160,13 @@ public final class LogDirectory: LogFileSystem {
 final class RealLogFile: LogFile {
     let descriptor: CInt
     let path: String
+    private let absolutePath: String
     let size: Int
 
-    init(descriptor: CInt, path: String, size: Int) {
+    init(descriptor: CInt, path: String, absolutePath: String, size: Int) {
         self.descriptor = descriptor
         self.path = path
+        self.absolutePath = absolutePath
         self.size = size
     }
 
@@ -202,5 +215,18 @@ final class RealLogFile: LogFile {
 
     func sync() throws(LogFileError) {
         guard platformSync(self.descriptor) == 0 else { throw LogFileError(.sync, file: self.path, code: errno) }
+    }
+
+    func checkPlace() throws(LogFileError) {
+        var (opened, named) = (stat(), stat())
+        guard fstat(self.descriptor, &opened) == 0, stat(self.absolutePath, &named) == 0 else {
+            throw LogFileError(.open, file: self.path, code: errno)
+        }
+        guard opened.st_dev == named.st_dev, opened.st_ino == named.st_ino else {
+            throw .changed(self.path, "another file has taken its place")
+        }
+        guard Int(opened.st_size) == self.size else {
+            throw .changed(self.path, "it has \(opened.st_size) bytes instead of \(self.size)")
+        }
     }
 }

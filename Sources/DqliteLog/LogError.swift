@@ -13,7 +13,8 @@ public enum LogError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A file operation failed. After a failed write or sync, the log can only be read. Accepted records that were not
     /// reported as durable may or may not be on disk.
     case failed(LogFileError)
-    /// A file contains invalid data that a torn write cannot explain. The log has not changed any file.
+    /// A file is missing or unreadable, or contains invalid data that a torn write cannot explain. The log has not
+    /// changed that file.
     case damaged(file: String, offset: Int, reason: String)
     /// A file has a format or a kind of record that this program does not know. The log has not changed any file.
     case newer(file: String)
@@ -35,4 +36,19 @@ public enum LogError: Error, Hashable, Sendable, CustomStringConvertible {
         case .closed: "the log is closed"
         }
     }
+}
+
+extension LogError {
+    /// Converts an error that occurred while using one of the log's own files.
+    init(reading error: LogFileError) {
+        if error.isDamage, let name = error.file.split(separator: "/").last {
+            self = .damaged(file: String(name), offset: 0, reason: error.description)
+        } else {
+            self = error.isDiskFull ? .noSpace(error) : .failed(error)
+        }
+    }
+
+    static func missing(_ file: String) -> Self { .damaged(file: file, offset: 0, reason: "the file is missing") }
+
+    var isDamage: Bool { if case .damaged = self { true } else { false } }
 }

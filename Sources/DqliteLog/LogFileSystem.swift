@@ -39,6 +39,13 @@ public protocol LogFile: Sendable {
 
     /// Makes all written bytes durable.
     func sync() throws(LogFileError)
+
+    /// Throws an error if the file no longer has the name and the size with which it was opened.
+    func checkPlace() throws(LogFileError)
+}
+
+extension LogFile {
+    public func checkPlace() throws(LogFileError) {}
 }
 
 /// A failed file operation.

@@ -20,6 +20,8 @@ struct LogMachine: Sendable {
         case write(Group)
         /// Remove a segment.
         case retire(UInt64)
+        /// Save the manifest.
+        case saveManifest(LogManifest)
     }
 
     /// Consecutive records that are written and synced together.
@@ -74,12 +76,17 @@ struct LogMachine: Sendable {
     /// See ``deletedDatabase(_:)``.
     private var deletedDatabases: Set<DatabaseKey> = []
     private var nextRecord: UInt64
-    var currentTerm = Term.zero
+    /// The durable term and vote.
+    var hardState = HardState()
 
     // The part of the log that is durable.
     private(set) var durableIndex: LogIndex
     private var durableRecord: UInt64
-    private var newestSegmentOnDisk: UInt64
+    private(set) var newestSegmentOnDisk: UInt64
+    /// The offset at which the durable records of the newest segment on disk end.
+    private(set) var durableEnd: Int
+    /// The segments that the manifest requires, or `nil` if the log has no manifest.
+    private var requiredSegments: ClosedRange<UInt64>?
 
     // The pending work.
     private var queue: [Item] = []
@@ -107,6 +114,7 @@ struct LogMachine: Sendable {
         self.durableRecord = lastRecord
         self.durableIndex = map.lastIndex
         self.newestSegmentOnDisk = segments.last?.number ?? 0
+        self.durableEnd = segments.last?.end ?? 0
     }
 
     /// The state of the log, including all accepted records.
@@ -118,7 +126,40 @@ struct LogMachine: Sendable {
     }
 
     /// Whether no work is pending or in progress.
-    var isIdle: Bool { self.currentAction == nil && self.queue.isEmpty && self.retiring.isEmpty }
+    var isIdle: Bool {
+        self.currentAction == nil && self.queue.isEmpty && self.retiring.isEmpty && !self.manifestIsOutdated
+    }
+
+    // MARK: The manifest
+
+    /// The segments that are on disk, except for those that are about to be removed.
+    var segmentsOnDisk: [Segment] { self.segments.filter { $0.number <= self.newestSegmentOnDisk } }
+
+    /// A manifest of everything that is durable.
+    var manifest: LogManifest {
+        LogManifest(
+            logID: self.logID, segments: self.segmentsOnDisk, syncedRecord: self.durableRecord,
+            hardState: self.hardState)
+    }
+
+    /// Records that a manifest is durable. From then on, the log keeps it up to date.
+    mutating func saved(_ manifest: LogManifest) {
+        self.requiredSegments = manifest.firstSegment...manifest.lastSegment
+    }
+
+    /// Whether the manifest must be saved before the log removes a segment or writes records to a new one.
+    private var manifestIsOutdated: Bool {
+        guard let required = self.requiredSegments else { return false }
+        return required.upperBound < self.newestSegmentOnDisk || self.retiring.first.map(required.contains) ?? false
+    }
+
+    // MARK: Damage
+
+    /// The damage that has stopped the log, or `nil` if there is none.
+    var damage: LogError? { self.failure?.isDamage == true ? self.failure : nil }
+
+    /// Stops all further writes. Call ``stop(_:)`` afterwards to get the completions of the queued records.
+    mutating func fail(_ error: LogError) { if self.failure == nil { self.failure = error } }
 
     // MARK: Accepting records
 
@@ -278,6 +319,7 @@ struct LogMachine: Sendable {
             self.spare = .preparing(size: size, ahead: ahead)
             return .prepareSpare(size: size)
         }
+        if self.manifestIsOutdated { return .saveManifest(self.manifest) }
         if let number = self.retiring.first { return .retire(number) }
         if case .none = self.spare, !self.cannotPrepareAhead, let last = self.segments.last, last.end > last.size / 2 {
             self.spare = .preparing(size: self.configuration.segmentSize, ahead: true)
@@ -324,11 +366,17 @@ struct LogMachine: Sendable {
             self.cannotPrepareAhead = false
         case (.begin(let segment, _), .success):
             self.newestSegmentOnDisk = segment.number
+            self.durableEnd = segment.end
             self.spare = .none
             self.cannotPrepareAhead = false
             if case .begin(_, _, let lastRecord)? = items.first { self.durableRecord = lastRecord }
-        case (.write, .success):
+        case (.saveManifest(let manifest), .success): self.saved(manifest)
+        case (.write(let group), .success):
+            self.durableEnd = group.end
             return self.finishedWriting(items)
+        case (.begin, .failure(let error)) where error.isDamage:
+            self.queue = items + self.queue
+            return self.stop(LogError(reading: error))
         case (_, .failure(let error)):
             self.queue = items + self.queue
             return self.stop(.failed(error))
@@ -358,7 +406,7 @@ struct LogMachine: Sendable {
 
     /// Stops all further writes, and returns the completions of the queued records with the error.
     mutating func stop(_ error: LogError) -> [Outcome] {
-        if self.failure == nil { self.failure = error }
+        self.fail(error)
         let queue = self.queue
         self.queue = []
         return queue.compactMap { item in

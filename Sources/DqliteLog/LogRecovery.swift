@@ -19,6 +19,8 @@ internal import DqliteWire
 /// A write can be torn only in the last segment, and only after the records that were synced together with the
 /// segment's header.
 ///
+/// The manifest shows whether files are missing, shortened, or older than they were.
+///
 /// Recovery repairs the end of the log before it writes new records:
 /// - It overwrites truncated bytes with zeros. Otherwise, a complete record of the torn group could follow a new record
 ///   and seem to belong to the log.
@@ -49,6 +51,8 @@ struct LogRecovery {
     /// Whether a mark record is needed to prove that the last records are synced.
     private var needsMark = true
     private var tornBytes = 0
+    /// The manifest, or `nil` if this log has none.
+    private var manifest: LogManifest?
     /// The bytes to write over the end of the last segment.
     private var repair: (offset: Int, bytes: [UInt8])?
 
@@ -67,7 +71,7 @@ struct LogRecovery {
             var recovery = Self(fileSystem: fileSystem, configuration: configuration)
             return try recovery.run(newLogID: newLogID)
         } catch let error as LogFileError {
-            throw error.isDiskFull ? .noSpace(error) : .failed(error)
+            throw LogError(reading: error)
         } catch let error as LogError {
             throw error
         } catch {
@@ -79,14 +83,12 @@ struct LogRecovery {
     static func content(of fileSystem: any LogFileSystem) throws(LogError) -> LogContent {
         do {
             var recovery = Self(fileSystem: fileSystem, configuration: LogConfiguration())
-            let names = Set(try fileSystem.names())
-            _ = try recovery.readSegments(names)
-            let termFiles = try TermFiles(fileSystem: fileSystem, existing: names)
+            let termFiles = try recovery.verify(Set(try fileSystem.names())).termFiles
             return LogContent(
                 hardState: termFiles.state, lastIndex: recovery.map.lastIndex, lastTerm: recovery.map.lastTerm,
                 configurations: recovery.configurations.elements, checkpoints: recovery.checkpoints)
         } catch let error as LogFileError {
-            throw .failed(error)
+            throw LogError(reading: error)
         } catch let error as LogError {
             throw error
         } catch {
@@ -94,12 +96,27 @@ struct LogRecovery {
         }
     }
 
-    private mutating func run(newLogID: UInt64) throws -> RecoveredLog {
-        // An earlier process may have created or renamed files without syncing the directory.
-        try self.fileSystem.sync()
-        let names = Set(try self.fileSystem.names())
-        let logID = try self.readSegments(names) ?? newLogID
-        var termFiles = try TermFiles(fileSystem: self.fileSystem, existing: names)
+    /// Reads and checks all files. Returns the ID of the log, or `nil` if there is no segment, and the other files.
+    private mutating func verify(
+        _ names: Set<String>
+    ) throws -> (logID: UInt64?, termFiles: TermFiles, manifest: TwinFiles<LogManifest>) {
+        let termFiles = try TermFiles(fileSystem: self.fileSystem, existing: names)
+        let manifest = try TwinFiles<LogManifest>(fileSystem: self.fileSystem, existing: names)
+        let numbers = names.compactMap { Segment.number($0) }.sorted()
+        let headers = try self.readHeaders(numbers)
+        self.manifest = manifest.content
+        if let known = self.manifest, let first = headers.first, first.logID != known.logID {
+            guard !termFiles.promisesManifest else {
+                throw LogError.damaged(
+                    file: Segment.name(first.sequence), offset: 0, reason: "the header belongs to another log")
+            }
+            self.manifest = nil
+        }
+        try self.manifest?.check(numbers: numbers, isCurrent: termFiles.promisesManifest)
+        for (header, next) in zip(headers, headers.dropFirst().map { $0 } + [nil]) {
+            try self.read(header, next: next)
+        }
+        try self.manifest?.check(self.segments, lastRecord: self.nextRecord - 1)
         if self.segments.isEmpty, !names.isDisjoint(with: TermFiles.names) {
             throw LogError.damaged(
                 file: Segment.name(1), offset: 0, reason: "all segments are missing, but the term files exist")
@@ -115,8 +132,24 @@ struct LogRecovery {
                 reason: "its term is \(termFiles.state.term), but the log contains entries of term \(self.map.lastTerm)"
             )
         }
+        try self.manifest?.check(termFiles.state)
+        if termFiles.promisesManifest, self.manifest == nil {
+            throw LogError.damaged(
+                file: LogManifest.fileNames[0], offset: 0,
+                reason: "both this file and \(LogManifest.fileNames[1]) are missing or damaged")
+        }
+        return (headers.first?.logID, termFiles, manifest)
+    }
 
-        for name in [Segment.spareName, TermFiles.newName] where names.contains(name) {
+    private mutating func run(newLogID: UInt64) throws -> RecoveredLog {
+        // An earlier process may have created or renamed files without syncing the directory.
+        try self.fileSystem.sync()
+        let names = Set(try self.fileSystem.names())
+        let found = try self.verify(names)
+        let logID = found.logID ?? newLogID
+        var (termFiles, manifest) = (found.termFiles, found.manifest)
+
+        for name in [Segment.spareName, TermAndVote.newName, LogManifest.newName] where names.contains(name) {
             try self.fileSystem.remove(name)
         }
         let last = self.segments.last
@@ -138,8 +171,19 @@ struct LogRecovery {
             }
             while !machine.isIdle { try self.perform(&machine, &worker) }
         }
-        try termFiles.start(fileSystem: self.fileSystem)
-        machine.currentTerm = termFiles.state.term
+        // The term files may not be durable yet, so the manifest keeps the term that it has.
+        machine.hardState = self.manifest?.hardState ?? HardState()
+        do throws(LogFileError) {
+            try manifest.start(fileSystem: self.fileSystem, machine.manifest)
+            machine.saved(machine.manifest)
+            worker.manifest = manifest
+        } catch {
+            // If the disk is full, the log runs without a manifest, and the term files say so.
+            guard error.isDiskFull, error.operation == .create || error.operation == .allocate else { throw error }
+            try? self.fileSystem.remove(LogManifest.newName)
+        }
+        try termFiles.start(fileSystem: self.fileSystem, hasManifest: worker.manifest != nil)
+        machine.hardState = termFiles.state
         return RecoveredLog(
             machine: machine, worker: worker, termFiles: termFiles, files: self.files, tornBytes: self.tornBytes)
     }
@@ -154,14 +198,13 @@ struct LogRecovery {
 
     // MARK: Reading
 
-    /// Reads all segments. Returns the ID of the log, or `nil` if there is no segment.
-    private mutating func readSegments(_ names: Set<String>) throws -> UInt64? {
-        let numbers = names.compactMap { Segment.number($0) }.sorted()
+    /// Opens the segments, and returns their headers.
+    private mutating func readHeaders(_ numbers: [UInt64]) throws -> [SegmentHeader] {
         var headers: [SegmentHeader] = []
         for number in numbers {
             let name = Segment.name(number)
             if let previous = headers.last?.sequence, previous + 1 != number {
-                throw LogError.damaged(file: Segment.name(previous + 1), offset: 0, reason: "the file is missing")
+                throw LogError.missing(Segment.name(previous + 1))
             }
             let file = try self.fileSystem.open(name)
             let bytes = try file.bytes(0..<min(Segment.headerSize, file.size))
@@ -175,10 +218,7 @@ struct LogRecovery {
             headers.append(header)
             self.files[number] = file
         }
-        for (header, next) in zip(headers, headers.dropFirst().map { $0 } + [nil]) {
-            try self.read(header, next: next)
-        }
-        return headers.first?.logID
+        return headers
     }
 
     private mutating func read(_ header: SegmentHeader, next: SegmentHeader?) throws {

@@ -1,3 +1,5 @@
+internal import DqliteProtocol
+
 /// Performs the actions of a ``LogMachine`` on files.
 struct LogWorker: Sendable {
     /// Zeros to write after a small group, so that the next groups overwrite them. The first write to space that is
@@ -11,6 +13,8 @@ struct LogWorker: Sendable {
     private var spare: (any LogFile)?
     private(set) var file: (any LogFile)?
     private var zeroedUpTo = 0
+    /// The files of the manifest, or `nil` if the log has none.
+    var manifest: TwinFiles<LogManifest>?
 
     /// - Parameters:
     ///   - file: The last segment.
@@ -50,7 +54,11 @@ struct LogWorker: Sendable {
             try self.fileSystem.sync()
             self.spare = nil
             // Open the file again, so that errors contain its new name.
-            self.file = try self.fileSystem.open(segment.name)
+            let opened = try self.fileSystem.open(segment.name)
+            guard opened.size == segment.size else {
+                throw .changed(segment.name, "it has \(opened.size) bytes instead of \(segment.size)")
+            }
+            self.file = opened
             self.zeroedUpTo = content.count
         case .write(let group):
             guard let file = self.file else { preconditionFailure("records need a segment") }
@@ -65,6 +73,7 @@ struct LogWorker: Sendable {
             // Sync after each removal. If a crash restored an older segment but not a newer one, recovery would report
             // damage.
             try self.fileSystem.sync()
+        case .saveManifest(let manifest): try self.manifest?.save(manifest)
         }
     }
 

@@ -56,6 +56,28 @@ extension LogFileError {
         self.init(operation, file: file, code: code, reason: String(cString: strerror(code)), isDiskFull: isFull)
     }
 
+    /// Whether the file itself is at fault, rather than a lack of space, memory, or file descriptors.
+    var isDamage: Bool {
+        switch self.operation {
+        case .create, .allocate, .write, .sync: false
+        case .open, .lock, .list, .read, .rename, .remove: Self.damageCodes.contains(self.code)
+        }
+    }
+
+    private static var damageCodes: [CInt] {
+        let codes = [EACCES, EBADMSG, EIO, EISDIR, ELOOP, ENODATA, ENOENT, ENOTDIR, ESPIPE]
+        #if canImport(Darwin)
+            return codes
+        #else
+            return codes + [EUCLEAN]
+        #endif
+    }
+
+    /// A file is not the one that the log has created.
+    static func changed(_ file: String, _ reason: String) -> Self {
+        Self(.read, file: file, code: ENODATA, reason: reason)
+    }
+
     /// The system could not create a thread.
     static var noThread: Self { Self(.create, file: "a thread", code: EAGAIN) }
 }

@@ -33,16 +33,15 @@ protocol Sealed: DqliteMessage {
 }
 
 extension SegmentHeader: Sealed {}
-extension TermAndVote: Sealed {}
 
 extension Sealed {
     /// Returns the encoded structure, including its checksum.
     func sealedBytes() -> [UInt8] {
         var copy = self
         copy.checksum = 0
-        // All fields have a fixed size, so encoding cannot fail.
+        // All fields are numbers, so encoding cannot fail.
         guard let bytes = try? copy.dqliteBytes() else {
-            preconditionFailure("a structure of fixed size must be encodable")
+            preconditionFailure("a structure of numbers must be encodable")
         }
         copy.checksum = CRC32C.checksum(bytes)
         return (try? copy.dqliteBytes()) ?? bytes

@@ -34,6 +34,24 @@ struct SegmentCursor {
             header: header, body: UnsafeRawBufferPointer(rebasing: self.bytes[start..<start + Int(header.bodySize)]))
     }
 
+    /// The size of the next record, or `nil` if its header is invalid.
+    var nextSize: Int? { self.header(at: self.offset).map { Record.headerSize + roundedUpToWord(Int($0.bodySize)) } }
+
+    /// Skips invalid bytes, and returns the next valid record whose number is higher than `sequence`.
+    mutating func next(after sequence: UInt64) -> (record: ValidRecord, offset: Int)? {
+        var end: Int?
+        while self.offset < end ?? self.bytes.count {
+            let offset = self.offset
+            if let record = self.next() {
+                if record.header.sequence > sequence { return (record, offset) }
+            } else {
+                end = end ?? self.bytes.sizeWithoutTrailingZeros
+                self.offset += 8
+            }
+        }
+        return nil
+    }
+
     /// Whether the next record has this number and ends after the bytes.
     func isCutOff(_ sequence: UInt64) -> Bool {
         guard let header = self.header(at: self.offset), header.sequence == sequence else { return false }

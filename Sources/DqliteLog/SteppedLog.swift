@@ -47,7 +47,7 @@ package struct SteppedLog: Sendable {
             self.call(self.machine.stop(.failed(error)))
             throw .failed(error)
         }
-        self.machine.currentTerm = hardState.term
+        self.machine.hardState = hardState
     }
 
     /// Appends entries after the last one.
@@ -110,7 +110,7 @@ package struct SteppedLog: Sendable {
         switch action {
         case .begin(let segment, _): self.files[segment.number] = self.worker.file
         case .retire(let number): self.files[number] = nil
-        case .prepareSpare, .write: break
+        case .prepareSpare, .write, .saveManifest: break
         }
         self.call(self.machine.finished(result))
         return self.outcomes.list.withLock { list in

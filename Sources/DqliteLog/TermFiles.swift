@@ -2,81 +2,49 @@ internal import DqliteProtocol
 internal import DqliteRaft
 
 /// The two files that contain the term and vote.
-///
-/// A crash can tear only the file that is being written. The other file then contains the state that was saved last.
-/// Each state is written to both files, one after the other, so that the state survives later damage to one file.
 struct TermFiles: Sendable {
-    static let names = ["term-1", "term-2"]
-    static let newName = "term-new"
-    private static let size = 48
+    static let names = TermAndVote.fileNames
+    /// The distance between the versions of a log that maintains its manifest. Release 5f52dc9 knows no manifest. It
+    /// adds one to the version for each write, and writes both files before it removes a segment.
+    private static let stride: UInt64 = 1 << 24
 
+    private(set) var files: TwinFiles<TermAndVote>
     private(set) var state = HardState()
-    private var version: UInt64 = 0
-    /// The valid files, by name.
-    private var files: [String: any LogFile] = [:]
 
     /// Reads the existing files.
     init(fileSystem: any LogFileSystem, existing: Set<String>) throws {
-        var suspects: [String] = []
-        for name in Self.names where existing.contains(name) {
-            let file = try fileSystem.open(name)
-            let bytes = try file.bytes(0..<min(file.size, Self.size))
-            if FileFormat.newer(in: bytes) != nil {
-                // If only the number of the format has changed, the file may be damaged, and the other one repairs it.
-                guard Self.differsOnlyInFormat(bytes) else { throw LogError.newer(file: name) }
-                suspects.append(name)
-            }
-            guard file.size == Self.size else { continue }
-            guard let found = bytes.withUnsafeBytes({ TermAndVote(sealed: $0) }) else { continue }
-            self.files[name] = file
-            guard found.version > self.version else { continue }
-            self.version = found.version
-            self.state = HardState(term: Term(found.term), vote: found.votedFor == 0 ? nil : NodeID(found.votedFor))
-        }
-        if let name = suspects.first, !self.hasValidFile { throw LogError.newer(file: name) }
-    }
-
-    private static func differsOnlyInFormat(_ bytes: [UInt8]) -> Bool {
-        var known = bytes
-        known.replaceSubrange(8..<12, with: [1, 0, 0, 0])
-        return known.withUnsafeBytes { TermAndVote(sealed: $0) } != nil
+        self.files = try TwinFiles(fileSystem: fileSystem, existing: existing)
+        if let found = self.files.content { self.state = HardState(term: found.term, votedFor: found.votedFor) }
     }
 
     /// Whether at least one file is valid.
-    var hasValidFile: Bool { self.version > 0 }
+    var hasValidFile: Bool { self.files.content != nil }
+
+    /// Whether the program that used the log last has maintained its manifest.
+    var promisesManifest: Bool { self.files.version >= Self.stride && self.files.version % Self.stride <= 1 }
 
     /// Creates missing files, replaces damaged ones, and saves the state again, because it may not be durable yet.
-    mutating func start(fileSystem: any LogFileSystem) throws(LogFileError) {
-        for name in Self.names where self.files[name] == nil {
-            // If the other file is valid, it contains the current version, so the next version belongs in this one.
-            let file = try fileSystem.create(Self.newName, size: Self.size)
-            self.files[name] = file
-            try self.write(self.state)
-            try fileSystem.rename(Self.newName, to: name)
-            try fileSystem.sync()
-            self.files[name] = try fileSystem.open(name)
-        }
-        try self.save(self.state)
+    mutating func start(fileSystem: any LogFileSystem, hasManifest: Bool) throws(LogFileError) {
+        self.files.stride = hasManifest ? Self.stride : nil
+        try self.files.start(fileSystem: fileSystem, TermAndVote(self.state))
     }
 
     /// Saves the state, which is durable when this method returns.
     mutating func save(_ state: HardState) throws(LogFileError) {
-        try self.write(state)
-        try self.write(state)
+        try self.files.save(TermAndVote(state))
         self.state = state
     }
+}
 
-    /// Writes the next version. Odd versions belong in the first file.
-    private mutating func write(_ state: HardState) throws(LogFileError) {
-        let record = TermAndVote(
-            version: self.version + 1, term: state.term.rawValue, votedFor: state.vote?.rawValue ?? 0)
-        guard let file = self.files[Self.names[Int(self.version % 2)]] else {
-            preconditionFailure("the term files are not open")
-        }
-        try file.write(record.sealedBytes(), at: 0)
-        try file.sync()
-        self.version += 1
-    }
+extension TermAndVote: TwinContent {
+    static var fileName: String { "term" }
+    static var fileSize: Int { 48 }
+
+    fileprivate init(_ state: HardState) { self.init(term: state.term.rawValue, votedFor: state.vote?.rawValue ?? 0) }
+}
+
+extension HardState {
+    init(term: UInt64, votedFor: UInt64) { self.init(term: Term(term), vote: votedFor == 0 ? nil : NodeID(votedFor)) }
 }
 
 extension LogFile {

@@ -27,18 +27,14 @@ import Testing
             case 2, 3, 4, 5: disk.faults.stepsToCrash = Int.random(in: 0...60, using: &random)
             default: break
             }
-            disk.faults.capacity = random.once(in: 4) ? 20000 : .max
+            disk.faults.capacity = random.once(in: 4) ? 28000 : .max
             for _ in 0..<Int.random(in: 1...40, using: &random) {
                 if disk.isCrashed || log.machine.failure != nil { break }
                 try Self.act(&log, &random)
             }
             if !disk.isCrashed, log.machine.failure == nil {
                 try log.checkRunning()
-                if random.once(in: 4) {
-                    // Write a mark record, as closing the log does.
-                    try? log.offer(.mark)
-                    log.run()
-                }
+                if random.once(in: 4) { log.close() }
             }
             let attempts = (0..<Int.random(in: 0...2, using: &random)).map { _ in Int.random(in: 0...15, using: &random)
             }

@@ -19,9 +19,13 @@ import Testing
         }.joined()
     }
 
-    @Test func filesMatchGoldenFiles() throws {
+    /// Without space for a manifest, the log writes the same bytes as release 5f52dc9. The manifest changes only the
+    /// versions of the term files.
+    @Test(arguments: [false, true]) func filesMatchGoldenFiles(hasManifest: Bool) throws {
         let disk = SimulatedDisk(seed: 5)
+        if !hasManifest { disk.faults.capacity = 4096 }
         var log = try Harness(disk: disk, configuration: Harness.small(2048))
+        disk.faults.capacity = .max
         log.save(HardState(term: Term(2), vote: NodeID(5)))
         try log.append([24])
         try log.append([3, 0, 16])
@@ -33,10 +37,11 @@ import Testing
         log.run()
         try log.append([40])
         log.run()
-        try log.offer(.mark)
-        log.run()
+        log.close()
+        #expect(disk.files.keys.contains("manifest-1") == hasManifest)
         for (name, bytes) in disk.files where name != Segment.spareName {
-            let file = Self.folder.appending(path: name + ".txt")
+            let suffix = hasManifest && name.hasPrefix("term") ? "-with-manifest.txt" : ".txt"
+            let file = Self.folder.appending(path: name + suffix)
             let text = Self.text(bytes)
             if !FileManager.default.fileExists(atPath: file.path),
                 ProcessInfo.processInfo.environment["DQLITE_RECORD"] == "1"

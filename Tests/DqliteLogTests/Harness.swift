@@ -145,6 +145,14 @@ struct Harness {
         self.savedTerms.append(state)
         guard (try? self.termFiles.save(state)) != nil else { return }
         self.savedTerms = [state]
+        self.machine.hardState = state
+    }
+
+    /// Does what closing a log does.
+    mutating func close() {
+        try? self.offer(.mark)
+        self.run()
+        if self.machine.failure == nil { _ = self.worker.result(of: .saveManifest(self.machine.manifest)) }
     }
 
     // MARK: Checking the log

@@ -57,7 +57,7 @@ import Testing
     @Test func fullDiskRejectsOnlyEntries() throws {
         let disk = SimulatedDisk(seed: 1)
         var log = try Harness(disk: disk)
-        disk.faults.capacity = 3 * 8192 + 96
+        disk.faults.capacity = 3 * 8192 + 2 * 48 + 2 * 4096
         var count = 0
         while true {
             do throws(LogError) {

@@ -40,6 +40,7 @@ struct LogReader: RaftLogReader {
 
     func entries(in range: Range<LogIndex>, maximumSize: Int) -> [Entry] {
         guard !range.isEmpty else { return [] }
+        // If the entries are damaged, the log stops and reports that itself.
         return (try? self.log.entries(in: range.lowerBound...range.upperBound.previous, maximumSize: maximumSize)) ?? []
     }
 }

@@ -80,6 +80,8 @@ final class RaftDriver: Replicator {
     }
 
     func start(_ engine: Engine) throws(DqliteNodeError) {
+        // Damage that a reader finds fails no write, so an idle node would not notice it otherwise.
+        self.log.whenDamaged { [weak self] in self?.inbox.append(.failed($0.description)) }
         try self.applier.start(engine)
         guard startThread({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
         self.work { _, _ in }

@@ -153,6 +153,6 @@ struct Format1Conversion {
     }
 
     private static func isOfLog(_ name: String) -> Bool {
-        name.wholeMatch(of: /segment-[0-9a-f]{16}|term-(1|2|new)|spare|lock/) != nil
+        name.wholeMatch(of: /segment-[0-9a-f]{16}|(term|manifest)-(1|2|new)|spare|lock/) != nil
     }
 }

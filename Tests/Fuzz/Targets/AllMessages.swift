@@ -93,4 +93,5 @@ public let allMessages: [any WireMessage.Type] = [
     CopyReport.self,
     DatabaseDigest.self,
     StoredDigest.self,
+    LogManifest.self,
 ]

@@ -271,4 +271,7 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("StoredDigest", Dqlite_StoredDigest.self) {
         UnsafeMutableRawPointer(dqlite__stored_digest__unpack(nil, $0, $1))
     },
+    OracleMessage("LogManifest", Dqlite_LogManifest.self) {
+        UnsafeMutableRawPointer(dqlite__log_manifest__unpack(nil, $0, $1))
+    },
 ]

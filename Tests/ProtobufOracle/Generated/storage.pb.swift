@@ -229,6 +229,38 @@ public nonisolated struct Dqlite_TermAndVote: Sendable {
   public init() {}
 }
 
+public nonisolated struct Dqlite_LogManifest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var magic: UInt64 = 0
+
+  public var format: UInt32 = 0
+
+  public var checksum: UInt32 = 0
+
+  public var version: UInt64 = 0
+
+  public var logID: UInt64 = 0
+
+  public var firstSegment: UInt64 = 0
+
+  public var lastSegment: UInt64 = 0
+
+  public var syncedRecord: UInt64 = 0
+
+  public var term: UInt64 = 0
+
+  public var votedFor: UInt64 = 0
+
+  public var sizes: [UInt64] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Dqlite_NodeIdentity: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -689,6 +721,86 @@ nonisolated extension Dqlite_TermAndVote: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.version != rhs.version {return false}
     if lhs.term != rhs.term {return false}
     if lhs.votedFor != rhs.votedFor {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_LogManifest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".LogManifest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}magic\0\u{1}format\0\u{1}checksum\0\u{1}version\0\u{3}log_id\0\u{3}first_segment\0\u{3}last_segment\0\u{3}synced_record\0\u{1}term\0\u{3}voted_for\0\u{1}sizes\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularFixed64Field(value: &self.magic) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.format) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.checksum) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      case 5: try { try decoder.decodeSingularFixed64Field(value: &self.logID) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.firstSegment) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.lastSegment) }()
+      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.syncedRecord) }()
+      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.term) }()
+      case 10: try { try decoder.decodeSingularUInt64Field(value: &self.votedFor) }()
+      case 11: try { try decoder.decodeRepeatedUInt64Field(value: &self.sizes) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.magic != 0 {
+      try visitor.visitSingularFixed64Field(value: self.magic, fieldNumber: 1)
+    }
+    if self.format != 0 {
+      try visitor.visitSingularUInt32Field(value: self.format, fieldNumber: 2)
+    }
+    if self.checksum != 0 {
+      try visitor.visitSingularUInt32Field(value: self.checksum, fieldNumber: 3)
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 4)
+    }
+    if self.logID != 0 {
+      try visitor.visitSingularFixed64Field(value: self.logID, fieldNumber: 5)
+    }
+    if self.firstSegment != 0 {
+      try visitor.visitSingularUInt64Field(value: self.firstSegment, fieldNumber: 6)
+    }
+    if self.lastSegment != 0 {
+      try visitor.visitSingularUInt64Field(value: self.lastSegment, fieldNumber: 7)
+    }
+    if self.syncedRecord != 0 {
+      try visitor.visitSingularUInt64Field(value: self.syncedRecord, fieldNumber: 8)
+    }
+    if self.term != 0 {
+      try visitor.visitSingularUInt64Field(value: self.term, fieldNumber: 9)
+    }
+    if self.votedFor != 0 {
+      try visitor.visitSingularUInt64Field(value: self.votedFor, fieldNumber: 10)
+    }
+    if !self.sizes.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.sizes, fieldNumber: 11)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_LogManifest, rhs: Dqlite_LogManifest) -> Bool {
+    if lhs.magic != rhs.magic {return false}
+    if lhs.format != rhs.format {return false}
+    if lhs.checksum != rhs.checksum {return false}
+    if lhs.version != rhs.version {return false}
+    if lhs.logID != rhs.logID {return false}
+    if lhs.firstSegment != rhs.firstSegment {return false}
+    if lhs.lastSegment != rhs.lastSegment {return false}
+    if lhs.syncedRecord != rhs.syncedRecord {return false}
+    if lhs.term != rhs.term {return false}
+    if lhs.votedFor != rhs.votedFor {return false}
+    if lhs.sizes != rhs.sizes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

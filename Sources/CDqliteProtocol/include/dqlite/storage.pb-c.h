@@ -24,6 +24,7 @@ typedef struct Dqlite__StoredDigest Dqlite__StoredDigest;
 typedef struct Dqlite__ConfigurationRecord Dqlite__ConfigurationRecord;
 typedef struct Dqlite__CutRecord Dqlite__CutRecord;
 typedef struct Dqlite__TermAndVote Dqlite__TermAndVote;
+typedef struct Dqlite__LogManifest Dqlite__LogManifest;
 typedef struct Dqlite__NodeIdentity Dqlite__NodeIdentity;
 typedef struct Dqlite__InstallationRecord Dqlite__InstallationRecord;
 typedef struct Dqlite__ReceivedDatabase Dqlite__ReceivedDatabase;
@@ -296,8 +297,9 @@ struct  Dqlite__TermAndVote
    */
   uint32_t checksum;
   /*
-   * Version of the file. It increases by one with each write. Odd versions are written to the first file, and even
-   * versions to the second.
+   * Version of the file. It increases with each write. Odd versions are written to the first file, and even versions to
+   * the second. A node that maintains a LogManifest advances to the next multiple of 2^24, or to the number after it.
+   * Older nodes add one, and write both files at each start, so the version shows whether the manifest is current.
    */
   uint64_t version;
   /*
@@ -312,6 +314,65 @@ struct  Dqlite__TermAndVote
 #define DQLITE__TERM_AND_VOTE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__term_and_vote__descriptor) \
     , 0, 0, 0, 0, 0, 0 }
+
+
+/*
+ * The minimum content of the log. The node stores it like TermAndVote, in two files of 4096 bytes. It saves the
+ * manifest when it opens or closes the log, before it writes to a new segment, and before it removes a segment. Older
+ * nodes ignore these files.
+ */
+struct  Dqlite__LogManifest
+{
+  ProtobufCMessage base;
+  /*
+   * The characters "dqlitman".
+   */
+  uint64_t magic;
+  /*
+   * Format of the file.
+   */
+  uint32_t format;
+  /*
+   * Checksum of the manifest, computed with zeros in this field.
+   */
+  uint32_t checksum;
+  /*
+   * Version of the file. It increases by one with each write.
+   */
+  uint64_t version;
+  /*
+   * Number that all segments of the log share.
+   */
+  uint64_t log_id;
+  /*
+   * Number of the first segment that must exist.
+   */
+  uint64_t first_segment;
+  /*
+   * Number of the last segment that must exist.
+   */
+  uint64_t last_segment;
+  /*
+   * Number of a record that was synced.
+   */
+  uint64_t synced_record;
+  /*
+   * A term that the node has saved.
+   */
+  uint64_t term;
+  /*
+   * Raft ID of the candidate that the node voted for in that term, or zero.
+   */
+  uint64_t voted_for;
+  /*
+   * Sizes of up to 500 segments in bytes. The last size belongs to `last_segment`.
+   */
+  size_t n_sizes;
+  uint64_t *sizes;
+};
+#define DQLITE__LOG_MANIFEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__log_manifest__descriptor) \
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,NULL }
 
 
 /*
@@ -613,6 +674,25 @@ Dqlite__TermAndVote *
 void   dqlite__term_and_vote__free_unpacked
                      (Dqlite__TermAndVote *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__LogManifest methods */
+void   dqlite__log_manifest__init
+                     (Dqlite__LogManifest         *message);
+size_t dqlite__log_manifest__get_packed_size
+                     (const Dqlite__LogManifest   *message);
+size_t dqlite__log_manifest__pack
+                     (const Dqlite__LogManifest   *message,
+                      uint8_t             *out);
+size_t dqlite__log_manifest__pack_to_buffer
+                     (const Dqlite__LogManifest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__LogManifest *
+       dqlite__log_manifest__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__log_manifest__free_unpacked
+                     (Dqlite__LogManifest *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__NodeIdentity methods */
 void   dqlite__node_identity__init
                      (Dqlite__NodeIdentity         *message);
@@ -699,6 +779,9 @@ typedef void (*Dqlite__CutRecord_Closure)
 typedef void (*Dqlite__TermAndVote_Closure)
                  (const Dqlite__TermAndVote *message,
                   void *closure_data);
+typedef void (*Dqlite__LogManifest_Closure)
+                 (const Dqlite__LogManifest *message,
+                  void *closure_data);
 typedef void (*Dqlite__NodeIdentity_Closure)
                  (const Dqlite__NodeIdentity *message,
                   void *closure_data);
@@ -724,6 +807,7 @@ extern const ProtobufCMessageDescriptor dqlite__stored_digest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__configuration_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cut_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__term_and_vote__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__log_manifest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__node_identity__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__installation_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__received_database__descriptor;
