@@ -44,7 +44,8 @@ int rp_backfill_begin(rp_database *database, uint64_t limit, uint64_t *index) {
     rp_wal_index *wal_index = &database->committed->index;
     if (RP_DEFECT == DEFECT_BACKFILL_PAST_LIMIT) limit = UINT64_MAX;
     pthread_mutex_lock(&database->apply);
-    int rc = database->backfill.is_active ? SQLITE_MISUSE : SQLITE_OK;
+    // A checkpoint would record the digest of the damaged database as the right one.
+    int rc = database->backfill.is_active ? SQLITE_MISUSE : rp_is_damaged(database) ? RP_DAMAGED : SQLITE_OK;
     pthread_mutex_lock(&database->overlay_mutex);
     uint32_t mxFrame = rp_overlay_backfill_limit(database);
     pthread_mutex_unlock(&database->overlay_mutex);
@@ -74,6 +75,8 @@ int rp_backfill_begin(rp_database *database, uint64_t limit, uint64_t *index) {
     return rc;
 }
 
+uint64_t rp_backfill_digest(rp_database *database) { return database->backfill.target.digest; }
+
 // MARK: Copying
 
 // Compares page numbers (upper half), then frame numbers (lower half). After sorting, the last frame of each page is
@@ -99,9 +102,12 @@ static int copy_pages(rp_database *database, uint64_t *order, uint32_t nBackfill
         if (pgno > target.nPage) break;
         if (i + 1 < count && order[i + 1] >> 32 == pgno) continue;
         rp_page *page = atomic_load_explicit(&rp_view_frame(view, frame)->page, memory_order_acquire);
+        rp_checksums_set_stored(&database->checksums, pgno, CHANGING);
         int rc = rp_file_write_page(&database->file, pgno, page->bytes);
         if (rc != SQLITE_OK) return rc;
+        rp_checksums_set_stored(&database->checksums, pgno, rp_page_checksum(page->bytes, pgno));
     }
+    rp_checksums_set_stored_pages(&database->checksums, target.nPage);
     return SQLITE_OK;
 }
 
@@ -110,14 +116,15 @@ int rp_backfill_run(rp_database *database) {
     int rc = rp_file_create(&database->file);
     if (rc != SQLITE_OK) return rc;
     uint32_t nBackfill = rp_wal_index_nBackfill(&database->committed->index);
-    uint64_t *order = malloc((size_t)(database->backfill.target.mxFrame - nBackfill) * sizeof *order);
+    rp_commit target = database->backfill.target;
+    uint64_t *order = malloc((size_t)(target.mxFrame - nBackfill) * sizeof *order);
     if (order == NULL) return SQLITE_NOMEM;
     rc = copy_pages(database, order, nBackfill);
+    if (rc == SQLITE_OK && database->backfill.truncates) rc = rp_file_truncate(&database->file, target.nPage);
+    if (rc == SQLITE_OK) rc = rp_file_sync(&database->file);
+    if (rc == SQLITE_OK) rp_checksum_file_write(&database->checksums, target, order, target.mxFrame - nBackfill);
     free(order);
-    if (rc == SQLITE_OK && database->backfill.truncates) {
-        rc = rp_file_truncate(&database->file, database->backfill.target.nPage);
-    }
-    return rc == SQLITE_OK ? rp_file_sync(&database->file) : rc;
+    return rc;
 }
 
 static void drop_backfilled(rp_database *database, uint32_t nBackfill) {

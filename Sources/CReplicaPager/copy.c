@@ -48,6 +48,7 @@ static int by_page_and_frame(const void *a, const void *b) {
 
 int rp_copy_begin(rp_database *database, rp_copy **out) {
     *out = NULL;
+    if (rp_is_damaged(database)) return RP_DAMAGED;
     rp_view *view = database->committed;
     rp_copy *copy = calloc(1, sizeof *copy);
     if (copy == NULL) return SQLITE_NOMEM;
@@ -105,7 +106,7 @@ int rp_copy_read(const rp_copy *copy, uint32_t first, uint32_t count, void *byte
         }
         // A backfill writes only pages that the snapshot has in memory, so this page does not change.
         int64_t offset = (int64_t)(pgno - 1) * RP_PAGE_SIZE;
-        int rc = rp_file_read(&copy->database->file, to, RP_PAGE_SIZE, offset, true);
+        int rc = rp_read_verified(copy->database, to, RP_PAGE_SIZE, offset, true);
         if (rc != SQLITE_OK) return rc;
     }
     return SQLITE_OK;

@@ -238,6 +238,13 @@ int rp_file_size(rp_file *file, int64_t *size) {
     return SQLITE_OK;
 }
 
+bool rp_is_displaced(rp_database *database) {
+    struct stat open, named;
+    if (!rp_file_exists(&database->file) || fstat(atomic_load(&database->file.fd), &open) != 0) return false;
+    if (stat(database->file.path, &named) != 0) return errno == ENOENT || errno == ENOTDIR;
+    return open.st_dev != named.st_dev || open.st_ino != named.st_ino;
+}
+
 int rp_file_write_page(rp_file *file, uint32_t pgno, const void *bytes) {
     return write_all(file, atomic_load(&file->fd), bytes, RP_PAGE_SIZE, (off_t)(pgno - 1) * RP_PAGE_SIZE);
 }

@@ -36,6 +36,8 @@
 #define RP_CAPTURE_DELAY 0
 #endif
 
+#define LOCK_BYTE_PAGE (0x40000000 / RP_PAGE_SIZE + 1) // SQLite never stores data in this page
+
 static inline uint32_t get4byte(const uint8_t *p) {
     return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 | (uint32_t)p[2] << 8 | p[3];
 }
@@ -191,6 +193,7 @@ typedef struct rp_file {
 extern const uint8_t rp_template_prefix[112];
 int rp_file_open(rp_file *file, const char *path, const rp_file_calls *calls);
 void rp_file_close(rp_file *file);
+static inline bool rp_file_exists(rp_file *file) { return atomic_load_explicit(&file->fd, memory_order_acquire) >= 0; }
 int rp_file_create(rp_file *file); // creates the file if it is missing, and syncs the directory
 int rp_file_read(rp_file *file, void *bytes, int count, int64_t offset, bool may_block);
 int rp_file_size(rp_file *file, int64_t *size);
@@ -285,17 +288,57 @@ typedef struct rp_overlay_mark {
 void rp_overlay_doom_locked(rp_database *database);       // the caller holds the overlay mutex
 uint32_t rp_overlay_backfill_limit(rp_database *database); // the caller holds the overlay mutex
 
-// MARK: replica_pager.c
+// MARK: page_checksum.c, checksums.c, checksum_file.c
 
-// A log entry in the committed view's WAL.
+// A log entry in the committed view's WAL, and the database after it.
 typedef struct rp_commit {
     uint64_t index;
     uint32_t mxFrame;
     uint32_t nPage;
+    uint64_t digest;
 } rp_commit;
+
+// Replaces the checksum of a page in the file while a backfill that changes the page is unfinished. The WAL has such a
+// page, so no snapshot reads it from the file.
+#define CHANGING 0xffffffffu
+
+// The checksums of all pages, by page number - 1. Those beyond `capacity` are 0.
+typedef struct rp_checksums {
+    // The pages in the file. `capacity` changes only while the apply mutex is held, too.
+    pthread_mutex_t mutex;
+    uint32_t *stored;
+    uint32_t stored_pages, capacity;
+
+    // The pages of the committed view, guarded by the apply mutex.
+    uint32_t *current;
+    uint32_t nPage;
+    uint64_t sum, digest;
+    bool is_blank;
+
+    char *path;
+    uint32_t saved_pages; // the number of checksums in that file, or 0 if the next backfill must write them all
+    uint64_t intent, expected; // see rp_options
+    bool skips_verification;
+    atomic_ullong damage; // kind << 32 | page
+} rp_checksums;
+
+uint64_t rp_digest_term(uint32_t pgno, uint32_t checksum);
+uint64_t rp_digest_of_sum(uint64_t sum, uint32_t nPage);
+int rp_checksums_open(rp_database *database, const rp_options *options); // initialize the mutex first
+void rp_checksums_close(rp_checksums *checksums);
+int rp_checksums_reserve(rp_checksums *checksums, uint32_t pgno);
+void rp_checksums_apply(rp_database *database, rp_commit entry, uint32_t first_frame); // reserve its pages first
+void rp_checksums_set_stored(rp_checksums *checksums, uint32_t pgno, uint32_t checksum);
+void rp_checksums_set_stored_pages(rp_checksums *checksums, uint32_t nPage);
+int rp_read_verified(rp_database *database, void *bytes, int count, int64_t offset, bool may_block); // within a page
+// `changed` has the numbers of the pages that were written since the last call in its upper halves, in ascending order.
+void rp_checksum_file_write(rp_checksums *checksums, rp_commit state, const uint64_t *changed, uint32_t count);
+
+// MARK: replica_pager.c
 
 struct rp_database {
     rp_file file;
+    rp_checksums checksums;
     rp_vfs vfs[2]; // indexed by rp_view_kind
     uint32_t maximum_transaction_pages;
     rp_quota *quota; // for temporary files; NULL if they have no limit
@@ -327,5 +370,9 @@ struct rp_database {
     rp_overlay_mark *marks; // in ascending order
     uint32_t mark_count, mark_capacity;
 };
+
+static inline bool rp_is_damaged(rp_database *database) {
+    return atomic_load_explicit(&database->checksums.damage, memory_order_relaxed) != 0;
+}
 
 #endif

@@ -30,10 +30,10 @@ int rp_main_file_read(rp_main_file *file, void *bytes, int count, int64_t offset
     // On an overlay, first try to read without waiting, so that a wait is reported. If the connection may block, the
     // read then waits instead of failing, because a failed write would roll back the client's transaction.
     bool reports_waits = file->view->kind == RP_OVERLAY;
-    int rc = rp_file_read(&file->view->database->file, bytes, count, offset, file->may_block && !reports_waits);
+    int rc = rp_read_verified(file->view->database, bytes, count, offset, file->may_block && !reports_waits);
     if (rc != RP_WOULD_BLOCK) return rc;
     file->would_block = true;
-    return file->may_block ? rp_file_read(&file->view->database->file, bytes, count, offset, true) : rc;
+    return file->may_block ? rp_read_verified(file->view->database, bytes, count, offset, true) : rc;
 }
 
 int rp_main_file_count_read(rp_main_file *file) {
@@ -185,6 +185,7 @@ static int main_shm_lock(sqlite3_file *base, int first, int count, int flags) {
     bool exclusive = flags & SQLITE_SHM_EXCLUSIVE;
     if (flags & SQLITE_SHM_LOCK) {
         if (rp_view_is_doomed(view)) return RP_NOT_LEADER;
+        if (rp_is_damaged(view->database)) return RP_DAMAGED;
         int rc = exclusive ? check_exclusive_lock(file, first, count) : SQLITE_OK;
         return rc != SQLITE_OK ? rc : rp_wal_index_lock(&view->index, &file->locks, first, count, exclusive);
     }

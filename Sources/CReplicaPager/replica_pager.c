@@ -6,22 +6,8 @@
 #include "internal.h"
 
 #define DEFAULT_MAXIMUM_TRANSACTION_PAGES 16384
-#define LOCK_BYTE_PAGE (0x40000000 / RP_PAGE_SIZE + 1) // SQLite never stores data in this page
 
 // MARK: Opening
-
-// Gets the size of the database from page 1, because the file can be longer than the database. If a crash has damaged
-// page 1, uses the size of the file instead, until redo has applied an entry that repairs the page. No connection reads
-// the database before that.
-static int file_pages(rp_database *database, uint32_t *nPage) {
-    uint8_t header[RP_HEADER_SIZE] = {0};
-    int64_t size = 0;
-    int rc = rp_file_read(&database->file, header, sizeof header, 0, true);
-    if (rc == SQLITE_OK) rc = rp_file_size(&database->file, &size);
-    *nPage = rp_header_pages(header);
-    if (*nPage == 0 || *nPage > size / RP_PAGE_SIZE) *nPage = (uint32_t)(size / RP_PAGE_SIZE);
-    return rc;
-}
 
 static void free_database(rp_database *database) {
     for (int kind = 0; kind < 2; kind++) {
@@ -29,6 +15,7 @@ static void free_database(rp_database *database) {
     }
     if (database->committed != NULL) rp_view_release(database->committed);
     rp_file_close(&database->file);
+    rp_checksums_close(&database->checksums);
     pthread_mutex_destroy(&database->apply);
     pthread_mutex_destroy(&database->overlay_mutex);
     free(database->commits);
@@ -43,25 +30,23 @@ int rp_open(const char *path, const rp_options *options, rp_database **out) {
     if (database == NULL) return SQLITE_NOMEM;
     pthread_mutex_init(&database->apply, NULL);
     pthread_mutex_init(&database->overlay_mutex, NULL);
+    pthread_mutex_init(&database->checksums.mutex, NULL);
     database->last_in_flight = &database->first_in_flight;
-    database->maximum_transaction_pages = DEFAULT_MAXIMUM_TRANSACTION_PAGES;
-    if (options != NULL && options->maximum_transaction_pages > 0) {
-        database->maximum_transaction_pages = options->maximum_transaction_pages;
-    }
-    if (options != NULL) {
-        database->quota = rp_quota_retain(options->quota);
-        database->file.schema_version = options->schema_version;
-    }
-    uint32_t nPage = 0;
-    int rc = rp_file_open(&database->file, path, options == NULL ? NULL : options->file_calls);
-    if (rc == SQLITE_OK) rc = file_pages(database, &nPage);
+    const rp_options defaults = {0};
+    if (options == NULL) options = &defaults;
+    database->maximum_transaction_pages =
+        options->maximum_transaction_pages > 0 ? options->maximum_transaction_pages : DEFAULT_MAXIMUM_TRANSACTION_PAGES;
+    database->quota = rp_quota_retain(options->quota);
+    database->file.schema_version = options->schema_version;
+    int rc = rp_file_open(&database->file, path, options->file_calls);
+    if (rc == SQLITE_OK) rc = rp_checksums_open(database, options);
     if (rc == SQLITE_OK) {
         database->committed = rp_view_create(database, RP_COMMITTED);
         if (database->committed == NULL) rc = SQLITE_NOMEM;
     }
     if (rc == SQLITE_OK) {
         rp_wal_index_reset_ckpt_info(&database->committed->index, 0);
-        rp_wal_index_publish(&database->committed->index, 0, nPage);
+        rp_wal_index_publish(&database->committed->index, 0, database->checksums.nPage);
         rc = rp_vfs_register(&database->vfs[RP_COMMITTED], database, RP_COMMITTED);
     }
     if (rc == SQLITE_OK) rc = rp_vfs_register(&database->vfs[RP_OVERLAY], database, RP_OVERLAY);
@@ -119,9 +104,17 @@ bool rp_header_is_blank(const uint8_t header[RP_HEADER_SIZE]) {
 bool rp_is_blank(rp_database *database) {
     uint8_t header[RP_HEADER_SIZE];
     int64_t size = 0;
-    return atomic_load(&database->file.fd) >= 0 && rp_file_size(&database->file, &size) == SQLITE_OK &&
-           size == RP_PAGE_SIZE && rp_file_read(&database->file, header, sizeof header, 0, true) == SQLITE_OK &&
+    return rp_file_exists(&database->file) && rp_file_size(&database->file, &size) == SQLITE_OK &&
+           size == RP_PAGE_SIZE && rp_read_verified(database, header, sizeof header, 0, true) == SQLITE_OK &&
            rp_header_is_blank(header);
+}
+
+uint64_t rp_committed_digest(rp_database *database, bool *is_blank) {
+    pthread_mutex_lock(&database->apply);
+    uint64_t digest = database->checksums.digest;
+    *is_blank = database->checksums.is_blank;
+    pthread_mutex_unlock(&database->apply);
+    return digest;
 }
 
 // MARK: Apply
@@ -134,11 +127,13 @@ static void *grow(void *array, size_t size, uint32_t count, uint32_t *capacity) 
     return moved;
 }
 
-// Reserves memory for `count` more frames and for their entry in `commits`, so that the following steps cannot fail.
-static int reserve(rp_database *database, uint32_t mxFrame, uint32_t count) {
+// Reserves memory for `count` more frames, for their entry in `commits`, and for the checksums up to `last_page`, so
+// that the following steps cannot fail.
+static int reserve(rp_database *database, uint32_t mxFrame, uint32_t count, uint32_t last_page) {
     if (count > MAXIMUM_FRAMES - mxFrame) return SQLITE_FULL;
     int rc = rp_view_reserve(database->committed, mxFrame + count);
     if (rc == SQLITE_OK) rc = rp_wal_index_reserve(&database->committed->index, mxFrame + count);
+    if (rc == SQLITE_OK) rc = rp_checksums_reserve(&database->checksums, last_page);
     if (rc != SQLITE_OK) return rc;
     rp_commit *commits =
         grow(database->commits, sizeof *commits, database->commit_count, &database->commit_capacity);
@@ -154,8 +149,11 @@ static void publish(rp_database *database, uint64_t index, uint32_t mxFrame, uin
         rp_wal_index_append(&view->index, i, get4byte(rp_view_frame(view, i)->header));
     }
     if (last > mxFrame) {
+        rp_commit commit = {.index = index, .mxFrame = last, .nPage = nPage};
+        rp_checksums_apply(database, commit, mxFrame + 1);
+        commit.digest = database->checksums.digest;
         rp_wal_index_publish(&view->index, last, nPage);
-        database->commits[database->commit_count++] = (rp_commit){.index = index, .mxFrame = last, .nPage = nPage};
+        database->commits[database->commit_count++] = commit;
     }
     database->applied_index = index;
 }
@@ -165,7 +163,7 @@ static int apply_batch(rp_database *database, rp_batch *batch, uint64_t index) {
     // batch may be applied.
     if (database->overlay != NULL && database->first_in_flight != batch) return SQLITE_MISUSE;
     WalIndexHdr header = rp_wal_index_header(&database->committed->index);
-    int rc = reserve(database, header.mxFrame, batch->count);
+    int rc = reserve(database, header.mxFrame, batch->count, batch->nPage);
     if (rc != SQLITE_OK) return rc;
     rp_overlay_mark *marks = grow(database->marks, sizeof *marks, database->mark_count, &database->mark_capacity);
     if (marks == NULL) return SQLITE_NOMEM;
@@ -203,13 +201,14 @@ static int apply_pages(
     rp_database *database, uint64_t index, uint32_t count, const rp_page_image *pages, uint32_t commit_size) {
     rp_view *view = database->committed;
     WalIndexHdr header = rp_wal_index_header(&view->index);
-    uint32_t nPage = commit_size > 0 ? commit_size : header.nPage;
+    uint32_t nPage = commit_size > 0 ? commit_size : header.nPage, last_page = 0;
     for (uint32_t i = 0; i < count; i++) {
         if (pages[i].number == 0 || pages[i].number == LOCK_BYTE_PAGE) return SQLITE_CORRUPT;
+        if (pages[i].number > last_page) last_page = pages[i].number;
         if (pages[i].number == 1 && commit_size == 0) nPage = get4byte((const uint8_t *)pages[i].bytes + 28);
     }
     if (nPage == 0) return SQLITE_CORRUPT;
-    int rc = reserve(database, header.mxFrame, count);
+    int rc = reserve(database, header.mxFrame, count, last_page < nPage ? last_page : nPage);
     for (uint32_t i = 0; i < count && rc == SQLITE_OK; i++) {
         rp_page *page = rp_page_create(&database->live_pages);
         if (page == NULL) {

@@ -21,7 +21,7 @@ internal import Synchronization
 /// ``EngineConfiguration/runsShortReadsOnCaller`` is set. It does not change global SQLite state (no `sqlite3_config`)
 /// unless you call ``limitMemory(to:)``, so the application may use SQLite too.
 public final class Engine: Sendable {
-    private struct OpenDatabase {
+    struct OpenDatabase {
         let database: Database
         /// The number of sessions and copies that use the database.
         var sessions = 0
@@ -29,7 +29,7 @@ public final class Engine: Sendable {
         var lastUse: UInt64 = 0
     }
 
-    private struct State {
+    struct State {
         /// The open databases, with the number of their sessions. A database without sessions stays open only if it
         /// exists.
         var databases: [DatabaseKey: OpenDatabase] = [:]
@@ -47,8 +47,13 @@ public final class Engine: Sendable {
         /// The term in which this node is the leader, or `nil` if it is not the leader.
         var term: Term?
         var isRecovering = true
+        /// The applied index at the end of the recovery.
+        var recoveredIndex = LogIndex.zero
         /// Why the engine was closed, or `nil` if it is open.
         var closeReason: String?
+
+        /// The databases that are open or have a checkpoint.
+        var keys: Set<DatabaseKey> { Set(self.checkpoints.keys).union(self.databases.keys) }
 
         /// Returns the last checkpoint of a database file, or `nil` if there is none.
         func progress(of key: DatabaseKey) -> CheckpointProgress? {
@@ -62,12 +67,12 @@ public final class Engine: Sendable {
     /// Lanes have their own threads, so that long reads cannot delay writers.
     let lanePool: WorkerPool
     let checkpointPool: WorkerPool
-    private let parts: EngineParts
+    let parts: EngineParts
     /// The path of the directory, without symbolic links.
     let directory: String
     /// Whether the file system treats names as the same file that differ only in case or in Unicode form.
     private let foldsNames: Bool
-    private let state: Mutex<State>
+    let state: Mutex<State>
     /// The index of the newest entry that an interrupted checkpoint may have partially written to a file, or zero if
     /// there is none. ``finishRecovery()`` throws unless all entries up to this one have been applied.
     public let recoveryTarget: LogIndex
@@ -85,7 +90,7 @@ public final class Engine: Sendable {
     ///   - checkpoints: The last checkpoint of each database file, as recorded in the log.
     ///   - events: Receives events for operators, on any thread. It must not block.
     /// - Throws: An error if the directory cannot be created or written to, or if SQLite is too old, not thread-safe,
-    ///   or fails the self-test. SQLITE_CORRUPT (11) if a database file is missing or too short.
+    ///   or fails the self-test. SQLITE_CORRUPT (11) if a database file is damaged and no other node has a copy.
     public init(
         configuration: EngineConfiguration, replicator: any Replicator,
         checkpoints: [DatabaseKey: CheckpointProgress] = [:],
@@ -93,7 +98,6 @@ public final class Engine: Sendable {
     ) throws(EngineError) {
         try SQLiteVersion.check()
         self.directory = try Self.openDirectory(configuration.directory)
-        for (key, progress) in checkpoints { try DatabaseFile(path: "\(self.directory)/\(key)").check(progress) }
         self.foldsNames = configuration.foldsNames ?? Self.foldsNames(in: self.directory)
         if configuration.time == nil { try SelfTest.run(in: self.directory) }
         self.configuration = configuration
@@ -116,7 +120,8 @@ public final class Engine: Sendable {
             configuration: configuration, pool: self.pool, lanePool: self.lanePool, checkpointPool: self.checkpointPool,
             clock: self.clock, replicator: replicator,
             temporaryFiles: TemporaryFiles(limit: configuration.maximumTemporarySize),
-            sessionMemory: SessionMemory(limit: configuration.maximumSessionMemory), events: events)
+            sessionMemory: SessionMemory(limit: configuration.maximumSessionMemory),
+            damaged: DamagedDatabases(hasOtherCopies: configuration.hasOtherCopies, events: events), events: events)
         self.state = Mutex(State(checkpoints: checkpoints))
         self.recoveryTarget = checkpoints.values.reduce(.zero) { $1.intent > $1.done ? max($0, $1.intent) : $0 }
         guard self.pool.start(), self.lanePool.start(), self.checkpointPool.start(), self.clock.start() else {
@@ -126,6 +131,7 @@ public final class Engine: Sendable {
             self.clock.stop()
             throw EngineError(code: FailureCode.outOfMemory, message: "the system could not create a thread")
         }
+        try self.checkFiles()
     }
 
     deinit {
@@ -165,13 +171,17 @@ public final class Engine: Sendable {
                 message: "entry \(index) was written by a newer version, and cannot be read: \(error)")
         }
         let name = try DatabaseName(entry: frames.database, at: index).file
-        let database = try self.state.withLock { state throws(EngineError) in
-            let database = try self.database(named: name, &state)
-            state.applying = database
-            return database
-        }
         defer { self.state.withLock { $0.applying = nil } }
-        try database.apply(frames.pages, at: index)
+        do throws(EngineError) {
+            let database = try self.state.withLock { state throws(EngineError) in
+                let database = try self.database(named: name, isNeeded: true, &state)
+                state.applying = database
+                return database
+            }
+            try database.apply(frames.pages, at: index)
+        } catch {
+            guard self.parts.damaged.skips(index, of: DatabaseKey(name)) else { throw error }
+        }
         self.skip(index)
     }
 
@@ -189,12 +199,14 @@ public final class Engine: Sendable {
     /// - Throws: An error if a file may contain some pages of an entry that was not applied. Such a file cannot be
     ///   used.
     public func finishRecovery() throws(EngineError) {
+        let damage = self.damage
         let unfinished = self.state.withLock { state -> (DatabaseKey, CheckpointProgress)? in
-            for (name, position) in state.checkpoints where position.intent > position.done {
+            for (name, position) in state.checkpoints where position.intent > position.done && damage[name] == nil {
                 let applied = state.databases[name]?.database.state.withLock { $0.appliedIndex } ?? .zero
                 if applied < position.intent { return (name, position) }
             }
             state.isRecovering = false
+            state.recoveredIndex = state.appliedIndex
             return nil
         }
         guard let (name, position) = unfinished else { return }
@@ -263,17 +275,17 @@ public final class Engine: Sendable {
 
     /// Tells the log which entries it may remove, because no database file needs them anymore.
     private func releaseEntries() {
-        self.parts.replicator.release(through: self.state.withLock { Self.savedIndex(&$0) })
+        self.parts.replicator.release(through: self.state.withLock { self.savedIndex(&$0) })
     }
 
     /// Returns the index up to which all database files are known to be complete. The result never decreases.
-    private static func savedIndex(_ state: inout State) -> LogIndex {
+    func savedIndex(_ state: inout State) -> LogIndex {
         // If a database has applied an entry in this run, all earlier entries are applied too, and their databases have
         // recorded them. An entry that a file contains from an earlier run does not prove this.
         for open in state.databases.values {
             state.appliedIndex = max(state.appliedIndex, open.database.state.withLock { $0.newestEntry })
         }
-        var saved = state.appliedIndex
+        var saved = min(state.appliedIndex, self.parts.damaged.oldestSkipped?.previous ?? state.appliedIndex)
         for open in state.databases.values {
             let unsaved = open.database.state.withLock { $0.checkpoint.oldestUnsaved }
             if let unsaved { saved = min(saved, unsaved.previous) }
@@ -282,74 +294,19 @@ public final class Engine: Sendable {
     }
 
     /// Throws if the engine is closed or has not recovered yet.
-    private static func checkOpen(_ state: borrowing State) throws(EngineError) {
+    static func checkOpen(_ state: borrowing State) throws(EngineError) {
         guard let reason = state.closeReason ?? (state.isRecovering ? "the node has not recovered yet" : nil) else {
             return
         }
         throw EngineError(code: FailureCode.cannotOpen, message: reason)
     }
 
-    // MARK: Snapshots
-
-    /// Begins a snapshot of all databases, for a node that needs entries that the log no longer has. Writes and
-    /// checkpoints continue.
-    ///
-    /// - Parameter keepEntries: Receives the index at which the snapshot begins. It is called before this method
-    ///   returns, and before any later entry can be released, because the receiver of the snapshot needs those entries.
-    ///   It must not block or call the engine.
-    /// - Throws: An error if the engine is closed or has not recovered, or if the directory cannot be read.
-    public func beginCopy(keepEntries: (LogIndex) -> Void) throws(EngineError) -> EngineCopy {
-        let start = try self.state.withLock { state throws(EngineError) in
-            try Self.checkOpen(state)
-            let start = Self.savedIndex(&state)
-            keepEntries(start)
-            return start
-        }
-        // If a database has no file yet, all of its entries come after the start, and applying them creates the file.
-        let names = try Self.files(in: self.directory)
-        let known = self.state.withLock { Set($0.checkpoints.keys).union($0.databases.keys) }
-        for key in known.subtracting(names) { try self.checkRemoval(of: key) }
-        return try EngineCopy(of: self, start: start, directory: self.directory, names: names)
-    }
-
-    /// Throws if the file of a database is missing although the database was not deleted. Otherwise, a snapshot would
-    /// pass the loss on to another node.
-    func checkRemoval(of key: DatabaseKey) throws(EngineError) {
-        try self.state.withLock { state throws(EngineError) in
-            guard state.progress(of: key)?.needsFile == true else { return }
-            try self.checkFile(of: key, CheckpointProgress(needsFile: true))
-        }
-    }
-
-    /// Stops the node if a file lacks what its last checkpoint has written.
-    private func checkFile(of key: DatabaseKey, _ progress: CheckpointProgress) throws(EngineError) {
-        do {
-            try DatabaseFile(path: "\(self.directory)/\(key)").check(progress)
-        } catch {
-            if error.code == FailureCode.corrupt { self.parts.events(.failed(error)) }
-            throw error
-        }
-    }
-
-    /// Returns the index of the newest entry whose pages the file of a database may contain. Throws if the engine is
-    /// closed, or if that entry is not durable in this node's log.
-    func intent(of key: DatabaseKey) throws(EngineError) -> LogIndex {
-        let intent = try self.state.withLock { state throws(EngineError) in
-            try Self.checkOpen(state)
-            return state.progress(of: key)?.intent ?? .zero
-        }
-        guard intent <= self.parts.replicator.durableIndex else {
-            throw EngineError(
-                code: FailureCode.corrupt,
-                message: "a file may contain pages of entry \(intent), which is not durable in this node's log")
-        }
-        return intent
-    }
-
     // MARK: Databases
 
     /// Returns the database with this name, and opens it if necessary.
-    private func database(named name: String, _ state: inout State) throws(EngineError) -> Database {
+    ///
+    /// - Parameter isNeeded: Whether the database must exist. Otherwise, an unknown file with its name is no damage.
+    func database(named name: String, isNeeded: Bool = false, _ state: inout State) throws(EngineError) -> Database {
         let key = DatabaseKey(name)
         state.uses += 1
         if let open = state.databases[key] {
@@ -357,13 +314,19 @@ public final class Engine: Sendable {
             return open.database
         }
         if self.foldsNames { try Self.checkSpelling(of: key, in: self.directory, open: state.databases.keys) }
-        if let progress = state.checkpoints[key] { try self.checkFile(of: key, progress) }
+        if let error = self.parts.damaged.error(of: key) { throw error }
         var status = stat()
         let exists = lstat("\(self.directory)/\(name)", &status) == 0
         if exists, status.st_mode & S_IFMT == S_IFLNK {
             throw EngineError(
                 code: FailureCode.cannotOpenSymbolicLink,
                 message: "the database \"\(name)\" is a symbolic link; databases must be regular files")
+        }
+        do throws(EngineError) {
+            try DatabaseFile(path: "\(self.directory)/\(key)").check(state.checkpoints[key])
+        } catch {
+            guard error.code == FailureCode.corrupt, isNeeded || state.checkpoints[key] != nil else { throw error }
+            throw self.parts.damaged.record(key, error.message)
         }
         let box = WeakEngine(self)
         let database = try Database(
@@ -374,6 +337,7 @@ public final class Engine: Sendable {
         if let term = state.term { database.lead(in: term) }
         Self.closeIdleDatabases(&state, limit: self.configuration.maximumIdleDatabases)
         state.databases[key] = OpenDatabase(database: database, lastUse: state.uses)
+        try database.checkDamage()
         return database
     }
 
@@ -386,7 +350,7 @@ public final class Engine: Sendable {
     }
 
     /// Closes the file of a database if it contains all changes and nothing uses it.
-    private static func closeIfComplete(_ key: DatabaseKey, _ state: inout State) -> Bool {
+    static func closeIfComplete(_ key: DatabaseKey, _ state: inout State) -> Bool {
         guard let open = state.databases[key], open.sessions == 0, open.database !== state.applying,
             let position = open.database.closeIfComplete()
         else { return false }
@@ -415,6 +379,7 @@ public final class Engine: Sendable {
         // The thread that has applied the deletion may still be using the database, and does not call this method.
         guard Self.closeIfComplete(key, &state) else { return database.retryRemoval() }
         unlink(database.path)
+        if let path = database.checksumPath { unlink(path) }
         self.parts.replicator.removed(database.name)
     }
 
@@ -457,6 +422,7 @@ public final class Engine: Sendable {
                 throw Self.tooManyDatabases(open)
             }
             let database = try self.database(named: name.file, &state)
+            try database.checkDamage()
             if name.mode != .readWriteCreate, !database.exists {
                 Self.forgetUnused(key, &state)
                 throw Self.doesNotExist(text)
@@ -474,7 +440,7 @@ public final class Engine: Sendable {
     }
 
     /// Forgets a database that does not exist and that no session has open.
-    private static func forgetUnused(_ key: DatabaseKey, _ state: inout State) {
+    static func forgetUnused(_ key: DatabaseKey, _ state: inout State) {
         guard let entry = state.databases[key], entry.sessions == 0, entry.database !== state.applying,
             // The last write of a closed session may still be committed, which creates the database. Therefore, check
             // `isUnsettled` before `exists`.
@@ -500,15 +466,13 @@ public final class Engine: Sendable {
     }
 
     /// Returns an existing database, which stays open until ``endUse(of:)``.
-    func beginUse(of text: String) throws(EngineError) -> Database {
-        let name = try DatabaseName(text).file
-        let key = DatabaseKey(name)
-        return try self.state.withLock { state throws(EngineError) in
+    func beginUse(of key: DatabaseKey) throws(EngineError) -> Database {
+        try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
-            let database = try self.database(named: name, &state)
+            let database = try self.database(named: key.name, &state)
             guard database.exists else {
                 Self.forgetUnused(key, &state)
-                throw Self.notFound(name)
+                throw Self.notFound(key.name)
             }
             state.databases[key]?.sessions += 1
             return database

@@ -118,6 +118,12 @@ public struct EngineConfiguration: Sendable {
     /// How long ``Engine/close(because:)`` waits for running work to end.
     public var closeTimeout: Duration = .seconds(10)
 
+    /// The directory in which the checksums of each database's pages are cached. If `nil`, the engine reads a whole
+    /// file whenever it opens it.
+    package var checksumDirectory: String?
+    /// Returns whether another node can take over if a file is damaged. It must not block or call the engine.
+    package var hasOtherCopies: @Sendable () -> Bool = { false }
+
     /// Replacements for the system calls that change files, for tests.
     package var fileCalls: FileCalls?
     /// Whether the file system ignores the case and the Unicode form of names, for tests. If `nil`, the engine finds
@@ -125,6 +131,9 @@ public struct EngineConfiguration: Sendable {
     package var foldsNames: Bool?
     #if PlantedDefects
         package var defects: EngineDefects = []
+        var skipsVerification: Bool { self.defects.contains(.skipsVerification) }
+    #else
+        var skipsVerification: Bool { false }
     #endif
     /// Returns the simulated time. If this is set, the engine has no threads (see ``Engine/takeJob(_:)``) and skips its
     /// self-test.

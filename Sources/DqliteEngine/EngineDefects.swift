@@ -15,6 +15,8 @@
         package static let trustsReadOnly = EngineDefects(rawValue: 4)
         /// Lets all sessions write on one connection.
         package static let sharesWriter = EngineDefects(rawValue: 8)
+        /// Trusts database files, without comparing checksums and digests.
+        package static let skipsVerification = EngineDefects(rawValue: 16)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

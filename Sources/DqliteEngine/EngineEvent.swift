@@ -5,8 +5,10 @@ public enum EngineEvent: Sendable {
     case checkpointFailed(database: String, reason: String)
     /// A checkpoint succeeded after at least one had failed.
     case checkpointRecovered(database: String)
-    /// The file of an open database no longer has its name. The engine can use it only until it closes the file.
+    /// The file of an open database no longer has its name, and no other node has a copy. The engine keeps it open.
     case fileRemoved(path: String)
+    /// The engine no longer serves or changes a database. `problem` names its file, and says what is wrong.
+    case damaged(database: String, problem: String)
     /// The engine closed the oldest snapshot of a database, because the database had too many pages in memory. `pages`
     /// is the number of these pages.
     case snapshotClosed(database: String, pages: Int)

@@ -35,12 +35,18 @@ public protocol Replicator: AnyObject, Sendable {
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void)
 
     /// Durably records that the file of a database may contain pages of entries up to `index` from now on. May block.
-    func beginCheckpoint(of database: String, through index: LogIndex) throws(ReplicationFailure)
+    ///
+    /// - Parameter digest: The digest of the database at `index`.
+    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure)
 
     /// Durably records that the file of a database contains everything up to `index` and was synced. May block.
     ///
-    /// - Parameter needsFile: See ``CheckpointProgress/needsFile``.
-    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure)
+    /// - Parameters:
+    ///   - needsFile: See ``CheckpointProgress/needsFile``.
+    ///   - digest: The digest of the database at `index`.
+    func endCheckpoint(
+        of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64
+    ) throws(ReplicationFailure)
 
     /// Allows the log to remove entries up to `index`, because no database needs them.
     func release(through index: LogIndex)

@@ -33,6 +33,10 @@ import Testing
         try self.withDirectory { pager_crashes($0, 1, 10, 1) }
     }
 
+    @Test func findsDamagedFiles() throws {
+        try self.withDirectory { pager_damage($0, 1, 120) }
+    }
+
     @Test(arguments: [CInt(0), 1])
     func keepsAcknowledgedWritesAcrossTerms(style: CInt) throws {
         try self.withDirectory { pager_torture($0, 1, style == 0 ? 20 : 5, style) }

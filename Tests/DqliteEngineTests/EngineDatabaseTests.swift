@@ -1,5 +1,6 @@
 import Dispatch
 import DqliteProtocol
+import DqliteRaft
 import Foundation
 import Synchronization
 import Testing
@@ -137,6 +138,8 @@ struct EngineDatabaseTests {
         try session.exec("COMMIT")
         let copy = try TestEngine()
         try Data(files[0].content).write(to: URL(fileURLWithPath: "\(copy.directory)/copy"))
+        // As after an import, the log must know the file.
+        copy.engine.state.withLock { $0.checkpoints[DatabaseKey("copy")] = CheckpointProgress(needsFile: true) }
         #expect(try copy.session("copy").query("SELECT a FROM t").rows == [[.integer(1)]])
         try session.exec("INSERT INTO t VALUES (zeroblob(2000000))")
         guard case .failure(let tooBig) = engine.dump("test") else {
@@ -263,9 +266,8 @@ struct EngineDatabaseTests {
         let path = "\(engine.directory)/notes"
         let content = Data(repeating: 0x41, count: 10_000)
         try content.write(to: URL(fileURLWithPath: path))
-        let session = try engine.session("notes")
-        #expect(failure { try session.query("SELECT * FROM sqlite_schema") }?.code == 26)
-        #expect(failure { try session.exec("CREATE TABLE t (a)") }?.code == 26)
+        #expect(failure { try engine.session("notes") }?.message.contains("was not written by this node") == true)
+        #expect(engine.engine.damage.isEmpty)
         #expect(try Data(contentsOf: URL(fileURLWithPath: path)) == content)
         try FileManager.default.createSymbolicLink(atPath: "\(engine.directory)/link", withDestinationPath: path)
         #expect(failure { try engine.session("link").query("SELECT * FROM sqlite_schema") }?.code == 1550)
@@ -288,11 +290,15 @@ struct EngineDatabaseTests {
 
     @Test("if the directory cannot be read, a snapshot fails instead of being empty")
     func unreadableDirectory() throws {
-        let engine = try TestEngine()
-        try engine.session().exec("CREATE TABLE t (a)")
+        let first = try TestEngine()
+        try first.session().exec("CREATE TABLE t (a)")
+        first.engine.close()
+        // Without entries to apply, the file stays closed.
+        first.log.change { $0.entries = $0.entries.map { _ in [] } }
+        let engine = try TestEngine(after: first)
         let elsewhere = engine.directory + "-moved"
         try FileManager.default.moveItem(atPath: engine.directory, toPath: elsewhere)
-        #expect(failure { _ = try engine.engine.beginCopy { _ in } }?.code == 14)
+        #expect(failure { try engine.engine.beginCopy { _ in }.nextFile() }?.code == 11)
         try FileManager.default.moveItem(atPath: elsewhere, toPath: engine.directory)
     }
 

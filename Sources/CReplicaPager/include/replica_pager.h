@@ -12,12 +12,12 @@
 // When a transaction commits on an overlay connection, its pages are captured into the uncut batch, and the transaction
 // gets a sequence number. `rp_cut` returns the batch for replication, and `rp_apply_batch` adds it to the committed
 // view. Followers use `rp_apply` instead. `rp_backfill_begin`, `_run`, and `_end` copy committed pages into the
-// database file. Nothing else changes its pages.
+// database file. Nothing else changes its pages, and each page that is read from it is compared with its checksum.
 //
 // Any number of threads may use a database, but only one at a time may use a connection, because connections have no
 // mutex. Locks are acquired in the following order, and none is held during a call to one of the `rp_file_calls`. The
 // lane belongs to the caller and runs one overlay transaction at a time.
-//   lane > apply > overlay > lock table of a WAL-index > connection
+//   lane > apply > overlay > lock table of a WAL-index > connection > checksums
 //
 // Functions that return `int` return SQLite result codes. Each function lists the codes to expect besides SQLITE_OK.
 // SQLITE_MISUSE always means a bug in the calling code. A call that returns it has changed nothing.
@@ -46,6 +46,10 @@ struct sqlite3;
 /// The extended result code of a read that would have blocked on the disk, on a connection that must not block (see
 /// `rp_connection_set_blocking`). The value is SQLITE_IOERR | (41 << 8).
 #define RP_WOULD_BLOCK 10506
+
+/// The extended result code of a read that has found damage, and of all transactions and backfills that begin later.
+/// The value is SQLITE_IOERR_DATA. `rp_get_damage` describes the damage.
+#define RP_DAMAGED 8202
 
 typedef struct rp_database rp_database;
 typedef struct rp_batch rp_batch;
@@ -85,6 +89,15 @@ typedef struct rp_options {
     /// The schema version (PRAGMA schema_version) of the database while the file does not exist. SQLite recognizes
     /// schema changes by this number. If a database is deleted and created again, use another number.
     uint32_t schema_version;
+    /// The log indexes of the last completed checkpoint, and of the newest one that was started.
+    uint64_t done, intent;
+    /// The digest of the database at `intent`, or 0 to trust the file.
+    uint64_t digest;
+    /// The path of the file that caches the checksums of the pages, or NULL. It is copied. Without valid checksums in
+    /// this file, `rp_open` reads the whole database.
+    const char *checksums_path;
+    /// A defect that tests plant: wrong checksums and digests are ignored.
+    bool skips_verification;
 } rp_options;
 
 // MARK: Database
@@ -95,6 +108,9 @@ typedef struct rp_options {
 /// After a crash, the file may contain pages from both before and after an interrupted checkpoint. Before you open the
 /// first connection, apply all log entries after the last completed checkpoint, up to and including the newest index
 /// for which a checkpoint was started. It is harmless to apply entries that the file already contains.
+///
+/// The database is compared with its digest when it has reached `intent`. A mismatch is no error of that call, so
+/// check `rp_get_damage` afterwards.
 ///
 /// Returns SQLITE_BUSY if the file is locked, SQLITE_CANTOPEN, SQLITE_FULL, SQLITE_NOMEM, or a SQLITE_IOERR code.
 /// - path: The absolute path of the file. It is copied.
@@ -142,13 +158,61 @@ uint32_t rp_header_pages(const uint8_t header[RP_HEADER_SIZE]);
 /// Returns `true` if the start of page 1 describes an empty database. See `rp_is_blank`.
 bool rp_header_is_blank(const uint8_t header[RP_HEADER_SIZE]);
 
+// MARK: Checksums
+
+/// Returns the checksum of the page with this number: the CRC-32C of the four little-endian CRC-32Cs of its quarters,
+/// all with an initial value of zero and without inversion. The checksum of a page of zeros, and that of SQLite's
+/// lock-byte page, is 0. 0xfffffffe replaces 0xffffffff.
+uint32_t rp_page_checksum(const void *bytes, uint32_t number);
+
+/// Returns the digest of a database from the checksums of all its pages: the sum of mix(count), and of
+/// mix(number << 32 | checksum) for each checksum other than 0, with the lowest bit set. The function mix is the
+/// finalizer of SplitMix64.
+uint64_t rp_digest(const uint32_t *checksums, uint32_t count);
+
+/// Reads a file at `checksums_path`. Stores the number of pages, and the log index of the state that it describes.
+/// Returns the checksums, which the caller frees, or NULL if the file is missing or invalid.
+uint32_t *rp_checksum_file_read(const char *path, uint64_t *index, uint32_t *count);
+
+/// Returns the digest of the committed view, and stores whether that database is empty (see `rp_is_blank`).
+uint64_t rp_committed_digest(rp_database *database, bool *is_blank);
+
+typedef enum rp_damage_kind {
+    RP_DAMAGE_NONE = 0,
+    RP_DAMAGE_CHECKSUM, // `page` does not match its checksum
+    RP_DAMAGE_READ,     // `page` cannot be read, or the file ends before it
+    RP_DAMAGE_DIGEST,   // the database does not match `rp_options.digest`
+    RP_DAMAGE_OTHER,    // see rp_set_damaged
+} rp_damage_kind;
+
+typedef struct rp_damage {
+    rp_damage_kind kind;
+    uint32_t page;
+} rp_damage;
+
+/// Returns the first damage that was found since the database was opened.
+rp_damage rp_get_damage(rp_database *database);
+
+/// Treats the database as damaged from now on.
+void rp_set_damaged(rp_database *database);
+
+/// Returns the number of pages that the last backfill has left in the file, or 0 if there is no file.
+uint32_t rp_stored_pages(rp_database *database);
+
+/// Reads and verifies `count` pages of the file, starting with page `first`, while backfills continue. Pages that an
+/// unfinished backfill changes or removes can have any content. Returns RP_DAMAGED.
+int rp_read_stored(rp_database *database, uint32_t first, uint32_t count, void *bytes);
+
+/// Returns `true` if the path no longer leads to the open file, because that was removed, renamed, or replaced.
+bool rp_is_displaced(rp_database *database);
+
 // MARK: Copies
 
 /// The committed pages of a database, as they were when the copy began. Changes and checkpoints continue, but the WAL
 /// cannot be reset until the copy ends.
 typedef struct rp_copy rp_copy;
 
-/// Begins a copy. Returns SQLITE_BUSY if too many other snapshots are open, or SQLITE_NOMEM.
+/// Begins a copy. Returns SQLITE_BUSY if too many other snapshots are open, SQLITE_NOMEM, or RP_DAMAGED.
 int rp_copy_begin(rp_database *database, rp_copy **out);
 /// Returns the number of pages.
 uint32_t rp_copy_page_count(const rp_copy *copy);
@@ -261,7 +325,7 @@ int rp_apply(
 // MARK: Checkpoint
 //
 //     if (rp_backfill_begin(database, durable, &index) == SQLITE_OK) {
-//         make the intent record {index} durable
+//         make the intent record {index, rp_backfill_digest(database)} durable
 //         rc = rp_backfill_run(database);
 //         if (rc == SQLITE_OK) make the done record {index} durable
 //         rp_backfill_end(database, rc == SQLITE_OK);
@@ -270,8 +334,11 @@ int rp_apply(
 /// Begins a backfill, which copies committed pages into the database file. It goes as far as the open snapshots of both
 /// views allow, but not beyond `limit`, which must be the newest index that is durable in the log of *this* node.
 /// Stores the index that the backfill will reach. Returns SQLITE_DONE if there is nothing to copy, SQLITE_BUSY if a
-/// reader that ignores the WAL has to finish first, or SQLITE_MISUSE if a backfill is in progress.
+/// reader that ignores the WAL has to finish first, RP_DAMAGED, or SQLITE_MISUSE if a backfill is in progress.
 int rp_backfill_begin(rp_database *database, uint64_t limit, uint64_t *index);
+
+/// Returns the digest of the database at the index that the backfill in progress will reach.
+uint64_t rp_backfill_digest(rp_database *database);
 
 /// Writes the pages and syncs the file. It holds no lock, so all other operations continue. Returns SQLITE_FULL if the
 /// disk is full, SQLITE_IOERR_WRITE, SQLITE_IOERR_TRUNCATE, SQLITE_CANTOPEN, or SQLITE_NOMEM; a later backfill may

@@ -150,16 +150,19 @@ public final class DatabaseCopy: Sendable {
     /// The committed pages of a database at one time.
     private final class Snapshot {
         private let handle: OpaquePointer
+        private let database: Database
 
         init(of database: Database) throws(EngineError) {
             var handle: OpaquePointer?
             let result = rp_copy_begin(database.pager.handle, &handle)
             guard let handle else {
+                try database.checkDamage()
                 throw EngineError(
                     code: UInt64(result),
                     message: "cannot copy the database: \(String(cString: sqlite3_errstr(result))); try again")
             }
             self.handle = handle
+            self.database = database
         }
 
         deinit { rp_copy_end(self.handle) }
@@ -178,6 +181,7 @@ public final class DatabaseCopy: Sendable {
                 let pages = min(step, count - page)
                 let result = rp_copy_read(self.handle, page + 1, pages, memory.baseAddress)
                 guard result == SQLITE_OK else {
+                    try self.database.checkDamage()
                     throw EngineError(
                         code: UInt64(result),
                         message: "cannot read the database: \(String(cString: sqlite3_errstr(result)))")

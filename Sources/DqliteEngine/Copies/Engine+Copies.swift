@@ -1,4 +1,5 @@
 public import DqliteProtocol
+internal import DqliteRaft
 
 /// Copies and deletes whole databases.
 extension Engine {
@@ -57,7 +58,7 @@ extension Engine {
     ) {
         let database: Database
         do throws(EngineError) {
-            database = try self.beginUse(of: text)
+            database = try self.beginUse(of: DatabaseKey(try DatabaseName(text).file))
         } catch {
             self.clock.perform { completion(.failure(error)) }
             return

@@ -1,16 +1,9 @@
+internal import CReplicaPager
 internal import DqliteProtocol
 public import DqliteRaft
 internal import Synchronization
 
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
-
-/// A Raft snapshot of all databases. It reads the files as they are, while transactions and checkpoints continue.
+/// A Raft snapshot of all databases. It reads and verifies the files while transactions and checkpoints continue.
 ///
 /// A copied file can contain pages from different times. To repair it, apply the log entries after ``start`` in order,
 /// at least up to the index that ``endFile()`` returns. The file then equals the database at the last applied entry.
@@ -29,6 +22,20 @@ public final class EngineCopy: Sendable {
         public var size: Int
     }
 
+    /// The state of a file that was read.
+    public struct FileEnd: Hashable, Sendable {
+        /// The index of the newest entry whose pages may be among the bytes that were read. That entry is durable in
+        /// this node's log.
+        public var intent: LogIndex
+        /// The digest of the database after that entry, or zero if it is not known or the file is not needed.
+        public var digest: UInt64
+
+        public init(intent: LogIndex, digest: UInt64 = 0) {
+            self.intent = intent
+            self.digest = digest
+        }
+    }
+
     private struct State {
         var names: ArraySlice<DatabaseKey>
         var current: OpenFile?
@@ -36,8 +43,7 @@ public final class EngineCopy: Sendable {
     }
 
     private struct OpenFile {
-        let name: DatabaseKey
-        let descriptor: CInt
+        let database: Database
         let size: Int
         var offset = 0
     }
@@ -47,69 +53,39 @@ public final class EngineCopy: Sendable {
     /// The total size of the files when the snapshot began, in bytes.
     public let size: Int
     private let engine: Engine
-    private let directory: String
     private let state: Mutex<State>
 
-    init(of engine: Engine, start: LogIndex, directory: String, names: [DatabaseKey]) throws(EngineError) {
+    init(of engine: Engine, start: LogIndex, names: [DatabaseKey], size: Int) {
         self.engine = engine
         self.start = start
-        self.directory = directory
-        var size = 0
-        var databases: [DatabaseKey] = []
-        for name in names.sorted() {
-            // Skip files that the engine would not open.
-            guard (try? DatabaseName(entry: name.name, at: start)) != nil else { continue }
-            var status = stat()
-            let path = Self.path(of: name, in: directory)
-            guard lstat(path, &status) == 0 else { throw Self.failure("read", path) }
-            guard status.st_mode & S_IFMT == S_IFREG else { continue }
-            size += Int(status.st_size)
-            databases.append(name)
-        }
         self.size = size
-        self.state = Mutex(State(names: databases[...], newestIntent: start))
+        self.state = Mutex(State(names: names[...], newestIntent: start))
     }
 
     deinit {
-        if let file = self.state.withLock({ $0.current }) { close(file.descriptor) }
-    }
-
-    private static func path(of name: DatabaseKey, in directory: String) -> String {
-        "\(directory)/\(name)"
-    }
-
-    private static func failure(_ what: String, _ path: String) -> EngineError {
-        EngineError(
-            code: FailureCode.inputOutput, message: "cannot \(what) \(path): \(String(cString: strerror(errno)))")
+        if let file = self.state.withLock({ $0.current }) { self.engine.endUse(of: file.database) }
     }
 
     /// Opens the next file, or returns `nil` if there are no more.
     public func nextFile() throws(EngineError) -> File? {
         try self.state.withLock { state throws(EngineError) in
             precondition(state.current == nil, "call endFile() before nextFile()")
-            var next: (name: DatabaseKey, path: String, descriptor: CInt)?
-            while next == nil {
-                guard let name = state.names.popFirst() else { return nil }
-                let path = Self.path(of: name, in: self.directory)
-                let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
-                if descriptor < 0, errno == ENOENT {
-                    try self.engine.checkRemoval(of: name)
-                    // The database was deleted. The receiver must apply the entries up to the deletion.
-                    state.newestIntent = max(state.newestIntent, try self.engine.intent(of: name))
-                } else {
-                    next = (name, path, descriptor)
+            while let name = state.names.popFirst() {
+                do throws(EngineError) {
+                    let database = try self.engine.beginUse(of: name)
+                    let size = database.storedPages * Int(RP_PAGE_SIZE)
+                    if size > 0 {
+                        state.current = OpenFile(database: database, size: size)
+                        return File(name: name.name, size: size)
+                    }
+                    self.engine.endUse(of: database)
+                } catch {
+                    guard error.code == FailureCode.databaseNotFound else { throw error }
                 }
+                // The database was deleted. The receiver must apply the entries up to the deletion.
+                state.newestIntent = max(state.newestIntent, try self.engine.progress(of: name).done)
             }
-            guard let (name, path, descriptor) = next else { return nil }
-            guard descriptor >= 0 else { throw Self.failure("read", path) }
-            var status = stat()
-            guard fstat(descriptor, &status) == 0 else {
-                let error = Self.failure("read", path)
-                close(descriptor)
-                throw error
-            }
-            state.current = OpenFile(name: name, descriptor: descriptor, size: Int(status.st_size))
-            return File(name: name.name, size: Int(status.st_size))
+            return nil
         }
     }
 
@@ -118,37 +94,31 @@ public final class EngineCopy: Sendable {
     /// - Returns: The number of bytes, or 0 at the end of the file.
     public func read(into memory: UnsafeMutableRawBufferPointer) throws(EngineError) -> Int {
         try self.state.withLock { state throws(EngineError) in
-            guard var file = state.current else { preconditionFailure("call nextFile() before read(into:)") }
-            let wanted = min(memory.count, file.size - file.offset)
-            var count = 0
-            while count < wanted {
-                let result = pread(
-                    file.descriptor, memory.baseAddress! + count, wanted - count, off_t(file.offset + count))
-                if result < 0, errno == EINTR { continue }
-                guard result >= 0 else { throw Self.failure("read", Self.path(of: file.name, in: self.directory)) }
-                // The file has shrunk.
-                if result == 0 { break }
-                count += result
+            guard let file = state.current else { preconditionFailure("call nextFile() before read(into:)") }
+            let pageSize = Int(RP_PAGE_SIZE)
+            // The file may have shrunk.
+            let count = max(0, min(memory.count, min(file.size, file.database.storedPages * pageSize) - file.offset))
+            let end = (file.offset + count + pageSize - 1) / pageSize
+            try file.database.readStored(file.offset / pageSize..<end).withUnsafeBytes { pages in
+                memory.copyMemory(from: .init(rebasing: pages.dropFirst(file.offset % pageSize).prefix(count)))
             }
-            file.offset += count
-            state.current = file
+            state.current?.offset += count
             return count
         }
     }
 
     /// Closes the file.
     ///
-    /// - Returns: The index of the newest entry whose pages may be among the bytes that were read. That entry is
-    ///   durable in this node's log.
-    /// - Throws: An error if the engine was closed, or if that entry is not durable in this node's log.
-    public func endFile() throws(EngineError) -> LogIndex {
+    /// - Throws: An error if the engine was closed, or if the file may be ahead of this node's log.
+    public func endFile() throws(EngineError) -> FileEnd {
         let file = self.state.withLock { $0.current.take() }
         guard let file else { preconditionFailure("call nextFile() before endFile()") }
-        close(file.descriptor)
+        defer { self.engine.endUse(of: file.database) }
         // A checkpoint records its intent before it writes pages, so look at the intent after the last read.
-        let intent = try self.engine.intent(of: file.name)
-        self.state.withLock { $0.newestIntent = max($0.newestIntent, intent) }
-        return intent
+        let progress = try self.engine.progress(of: DatabaseKey(file.database.name))
+        self.state.withLock { $0.newestIntent = max($0.newestIntent, progress.intent) }
+        let isNeeded = progress.needsFile || progress.intent > max(progress.done, self.start)
+        return FileEnd(intent: progress.intent, digest: isNeeded ? progress.digest : 0)
     }
 
     /// Ends the snapshot.

@@ -7,6 +7,8 @@ struct CheckpointState {
     var done = LogIndex.zero
     /// See ``CheckpointProgress/needsFile``.
     var needsFile = false
+    /// See ``CheckpointProgress/digest``.
+    var digest: UInt64 = 0
     /// The lowest index whose applied entry the file may lack, or `nil` if the file is complete.
     var oldestUnsaved: LogIndex?
     /// Whether a checkpoint is running or scheduled.
@@ -19,8 +21,8 @@ struct CheckpointState {
     var wantsRebuild = false
     /// Whether writers have to wait because there are too many pages in memory.
     var holdsWriters = false
-    /// Whether a sync has failed. After that, the contents of the file are unknown, and another sync could report
-    /// success although data was lost.
+    /// Whether the file is damaged or a sync has failed. After that, the contents of the file are unknown, and another
+    /// sync could report success although data was lost.
     private(set) var isBroken = false
     /// Whether the last attempt to copy pages failed.
     var isFailing = false
@@ -31,15 +33,18 @@ struct CheckpointState {
 
     /// The progress that the log has recorded.
     var progress: CheckpointProgress {
-        get { CheckpointProgress(intent: self.intent, done: self.done, needsFile: self.needsFile) }
-        set { (self.intent, self.done, self.needsFile) = (newValue.intent, newValue.done, newValue.needsFile) }
+        get { CheckpointProgress(intent: self.intent, done: self.done, needsFile: self.needsFile, digest: self.digest) }
+        set {
+            (self.intent, self.done) = (newValue.intent, newValue.done)
+            (self.needsFile, self.digest) = (newValue.needsFile, newValue.digest)
+        }
     }
 
     /// Records an applied entry, unless a checkpoint has already included it.
     mutating func applied(_ index: LogIndex, now: Instant, idleLimit: Duration) {
         if self.oldestUnsaved == nil, index > self.done {
             self.oldestUnsaved = index
-            self.idleDeadline = now + idleLimit
+            if !self.isBroken { self.idleDeadline = now + idleLimit }
         }
     }
 
@@ -47,13 +52,14 @@ struct CheckpointState {
     mutating func completed(_ index: LogIndex, applied: LogIndex, now: Instant, idleLimit: Duration) {
         self.done = index
         self.oldestUnsaved = applied > index ? index.next : nil
-        self.idleDeadline = applied > index ? now + idleLimit : nil
+        self.idleDeadline = applied > index && !self.isBroken ? now + idleLimit : nil
         self.notBefore = nil
     }
 
-    /// Records a failed sync. No checkpoint runs until the node restarts and repairs the file from the log.
-    mutating func syncFailed() {
+    /// Records damage or a failed sync. No checkpoint runs until the node restarts.
+    mutating func stop() {
         self.isBroken = true
+        self.holdsWriters = false
         self.idleDeadline = nil
     }
 

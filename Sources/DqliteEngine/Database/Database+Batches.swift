@@ -120,10 +120,12 @@ extension Database {
                 return self.parts.events(.failed(EngineError(code: UInt64(code.value), message: text)))
             }
             self.noteExistence()
+            let digest = self.pager.digest
             let (waiters, alarm) = self.state.withLock { state in
                 state.inFlight -= 1
                 let alarm = state.applied(
-                    index, now: self.parts.clock.now, idleLimit: self.parts.configuration.checkpointIdleLimit)
+                    index, digest: digest, now: self.parts.clock.now,
+                    idleLimit: self.parts.configuration.checkpointIdleLimit)
                 state.appliedSequence = max(state.appliedSequence, batch.lastSequence)
                 return (state.gates.take(through: state.appliedSequence), alarm)
             }
@@ -200,6 +202,7 @@ extension Database {
         self.settled.withLock {
             while self.state.withLock({ $0.checkpoint.holdsWriters }) { _ = self.settled.wait(atMost: .seconds(1)) }
         }
+        try self.checkDamage()
         let code = self.pager.apply(pages, at: index.rawValue)
         guard code.value == SQLITE_OK else {
             throw EngineError(
@@ -207,7 +210,9 @@ extension Database {
         }
         self.noteExistence()
         let idleLimit = self.parts.configuration.checkpointIdleLimit
-        let now = self.parts.clock.now
-        self.applied(alarm: self.state.withLock { $0.applied(index, now: now, idleLimit: idleLimit) })
+        let (now, digest) = (self.parts.clock.now, self.pager.digest)
+        self.applied(alarm: self.state.withLock { $0.applied(index, digest: digest, now: now, idleLimit: idleLimit) })
+        // The entry at the intent of an interrupted checkpoint is the first at which the digest can be compared.
+        try self.checkDamage()
     }
 }

@@ -116,16 +116,19 @@ extension Database {
         // Copy only entries that are durable in this node's log. The other nodes may have committed later ones, but
         // redo could not repair a file that is ahead of the log.
         let (begun, target) = self.pager.beginBackfill(limit: self.parts.replicator.durableIndex.rawValue)
-        guard begun.value == SQLITE_OK else { return false }
-        let index = LogIndex(target)
+        guard begun.value == SQLITE_OK else {
+            try? self.checkDamage()
+            return false
+        }
+        let (index, digest) = (LogIndex(target), self.pager.backfillDigest)
         do throws(ReplicationFailure) {
             // An earlier attempt that failed may have written this record already. Do not write it again, because disk
             // space may be running out.
             if index > self.state.withLock({ $0.checkpoint.intent }) {
                 try self.parts.checkpointGate.pass { () throws(ReplicationFailure) in
-                    try self.parts.replicator.beginCheckpoint(of: self.name, through: index)
+                    try self.parts.replicator.beginCheckpoint(of: self.name, through: index, digest: digest)
                 }
-                self.state.withLock { $0.checkpoint.intent = index }
+                self.state.withLock { $0.checkpoint.progress.begin(through: index, digest: digest) }
             }
         } catch {
             self.pager.endBackfill(isComplete: false)
@@ -138,23 +141,18 @@ extension Database {
             let text = "cannot write the file \(self.path): \(result.text)"
             if result.isFailedSync {
                 // The contents of the file are now unknown. Redo repairs them from the log, but only after a restart.
-                self.state.withLock { $0.checkpoint.syncFailed() }
+                self.state.withLock { $0.checkpoint.stop() }
                 self.parts.events(.failed(EngineError(code: UInt64(result.value), message: text)))
             } else {
                 self.reportCheckpoint(text)
             }
             return false
         }
-        // Continue, because stopping would discard what may be the only copy.
-        if (try? DatabaseFile(path: self.path).exists) == false,
-            self.state.withLock({ !exchange(&$0.checkpoint.isFileRemoved, with: true) })
-        {
-            self.parts.events(.fileRemoved(path: self.path))
-        }
+        self.checkName()
         let needsFile = !self.pager.isBlank
         do throws(ReplicationFailure) {
             try self.parts.checkpointGate.pass { () throws(ReplicationFailure) in
-                try self.parts.replicator.endCheckpoint(of: self.name, at: index, needsFile: needsFile)
+                try self.parts.replicator.endCheckpoint(of: self.name, at: index, needsFile: needsFile, digest: digest)
             }
         } catch {
             self.pager.endBackfill(isComplete: false)
@@ -164,7 +162,7 @@ extension Database {
         self.pager.endBackfill(isComplete: true)
         let idleLimit = self.pager.statistics.pages == 1 ? .zero : self.policy.checkpointIdleLimit
         let wasFailing = self.state.withLock { state in
-            state.checkpoint.needsFile = needsFile
+            state.checkpoint.progress.end(at: index, needsFile: needsFile, digest: digest)
             state.checkpoint.completed(
                 index, applied: state.appliedIndex, now: self.parts.clock.now, idleLimit: idleLimit)
             defer { state.checkpoint.isFailing = false }

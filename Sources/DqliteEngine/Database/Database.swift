@@ -17,6 +17,7 @@ struct EngineParts: Sendable {
     let checkpointGate = CheckpointGate()
     let temporaryFiles: TemporaryFiles
     let sessionMemory: SessionMemory
+    let damaged: DamagedDatabases
     let events: @Sendable (EngineEvent) -> Void
 }
 
@@ -74,12 +75,19 @@ final class Database: AlarmTarget {
         /// log are applied too, including those of other databases.
         var newestEntry = LogIndex.zero
         var checkpoint = CheckpointState()
+        var digests = DigestHistory()
 
         /// Records an applied entry. One call changes all properties, so that a thread that sees the new
         /// ``appliedIndex`` also sees that the file lacks the entry.
         ///
         /// - Returns: The time for a new alarm, or `nil` if no new alarm is needed.
-        mutating func applied(_ index: LogIndex, now: Instant, idleLimit: Duration) -> Instant? {
+        mutating func applied(
+            _ index: LogIndex, digest: (value: UInt64, isBlank: Bool), now: Instant, idleLimit: Duration
+        ) -> Instant? {
+            // Before the intent, the database can contain pages of later entries.
+            if index >= self.checkpoint.intent {
+                self.digests.append(digest.isBlank ? DigestHistory.blank : digest.value, at: index)
+            }
             let before = self.checkpoint.idleDeadline
             self.appliedIndex = index
             self.newestEntry = index
@@ -90,6 +98,8 @@ final class Database: AlarmTarget {
 
     let name: String
     let path: String
+    /// The file that caches the checksums of the pages, or `nil`.
+    let checksumPath: String?
     let pager: Pager
     let parts: EngineParts
     let state = Mutex(State())
@@ -118,24 +128,32 @@ final class Database: AlarmTarget {
     ) throws(EngineError) {
         self.name = name
         self.path = "\(directory)/\(name)"
+        self.checksumPath = parts.configuration.checksumDirectory.map { "\($0)/\(name)" }
         self.parts = parts
+        var progress = checkpoint ?? CheckpointProgress()
         // Use a random version, so that connections do not confuse the schema with that of a deleted database of the
         // same name.
         let schemaVersion = parts.configuration.time == nil ? UInt32.random(in: 0...UInt32(Int32.max)) : 0
         self.pager = try Pager(
             path: self.path, maximumTransactionPages: parts.configuration.maximumTransactionSize / 4096,
             schemaVersion: schemaVersion,
-            temporaryFiles: parts.temporaryFiles, fileCalls: parts.configuration.fileCalls?.calls)
+            temporaryFiles: parts.temporaryFiles, fileCalls: parts.configuration.fileCalls?.calls, checkpoint: progress,
+            checksumPath: self.checksumPath, skipsVerification: parts.configuration.skipsVerification)
         self.existsFlag = Atomic(exists)
         self.checkLimit = checkLimit
         self.checkpointed = checkpointed
         let target = WeakDatabase()
         self.lane = Lane(pool: parts.lanePool) { target.value?.maintainOverlay() ?? true }
         target.value = self
-        if let checkpoint {
-            self.state.withLock { state in
-                state.appliedIndex = checkpoint.done
-                state.checkpoint.progress = checkpoint
+        let (digest, isComplete) = (self.pager.digest, progress.intent == progress.done)
+        if isComplete, progress.needsFile, progress.digest == 0, self.pager.damage.kind == RP_DAMAGE_NONE {
+            progress.digest = digest.value
+        }
+        self.state.withLock { state in
+            state.appliedIndex = progress.done
+            state.checkpoint.progress = progress
+            if isComplete {
+                state.digests.append(digest.isBlank ? DigestHistory.blank : digest.value, at: progress.done)
             }
         }
     }
@@ -378,7 +396,8 @@ final class Database: AlarmTarget {
     /// - Returns: The last checkpoint of the file, or `nil` if the database stays open.
     func closeIfComplete() -> CheckpointProgress? {
         let position = self.state.withLock { state -> CheckpointProgress? in
-            guard state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken else { return nil }
+            guard state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken, !state.checkpoint.isFileRemoved
+            else { return nil }
             return state.checkpoint.progress
         }
         guard let position, !self.isUnsettled, self.close() else { return nil }

@@ -14,7 +14,7 @@ internal import DqliteRaft
 package struct DatabaseFile: Sendable {
     private let path: String
     /// The size in bytes, or `nil` if the file does not exist.
-    private var size: Int?
+    private(set) var size: Int?
     private var header = [UInt8](repeating: 0, count: Int(RP_HEADER_SIZE))
 
     /// Examines a file without changing it.
@@ -27,8 +27,9 @@ package struct DatabaseFile: Sendable {
         guard descriptor >= 0, fstat(descriptor, &status) == 0,
             pread(descriptor, &self.header, Int(RP_HEADER_SIZE), 0) >= 0
         else {
-            throw EngineError(
-                code: FailureCode.cannotOpen, message: "cannot read \(path): \(String(cString: strerror(errno)))")
+            let (number, reason) = (errno, String(cString: strerror(errno)))
+            if [EACCES, EIO, EISDIR, ESPIPE].contains(number) { throw self.damage("cannot be read: \(reason)") }
+            throw EngineError(code: FailureCode.cannotOpen, message: "cannot read \(path): \(reason)")
         }
         self.size = Int(status.st_size)
     }
@@ -42,7 +43,14 @@ package struct DatabaseFile: Sendable {
     }
 
     /// Throws SQLITE_CORRUPT if the file is missing or shorter than its last checkpoint has left it (rule 42).
-    func check(_ progress: CheckpointProgress) throws(EngineError) {
+    ///
+    /// - Parameter progress: The last checkpoint of the file, or `nil` if the log has no record of one.
+    func check(_ progress: CheckpointProgress?) throws(EngineError) {
+        if self.exists, access(self.path, W_OK) != 0, errno == EACCES { throw self.damage("is not writable") }
+        guard let progress else {
+            if self.hasContent { throw self.damage("was not written by this node, whose log does not know it") }
+            return
+        }
         // During a checkpoint, the header and the size of the file can belong to different transactions.
         let isComplete = progress.done > .zero && progress.intent == progress.done
         guard progress.needsFile || (isComplete && self.exists) else { return }

@@ -1,6 +1,7 @@
 internal import CReplicaPager
 internal import CSQLite
 internal import DqliteProtocol
+internal import DqliteRaft
 internal import Synchronization
 
 /// The pages of one database: the committed view, the overlay, and the batches that move changes from the overlay to
@@ -15,23 +16,28 @@ final class Pager: @unchecked Sendable {
     ///   - schemaVersion: The schema version of the database while the file does not exist.
     ///   - temporaryFiles: The quota for the temporary files of all connections, or `nil` for no limit.
     ///   - fileCalls: Replaces the system calls that change the file, if set.
+    ///   - checkpoint: The last checkpoint of the file.
+    ///   - checksumPath: The file that caches the checksums of the pages, or `nil`.
     init(
         path: String, maximumTransactionPages: Int, schemaVersion: UInt32 = 0, temporaryFiles: TemporaryFiles? = nil,
-        fileCalls: rp_file_calls? = nil
+        fileCalls: rp_file_calls? = nil, checkpoint: CheckpointProgress = CheckpointProgress(),
+        checksumPath: String? = nil, skipsVerification: Bool = false
     ) throws(EngineError) {
         var options = rp_options()
         options.quota = temporaryFiles?.quota
         options.schema_version = schemaVersion
         options.maximum_transaction_pages = UInt32(clamping: maximumTransactionPages)
+        options.done = checkpoint.done.rawValue
+        options.intent = checkpoint.intent.rawValue
+        options.digest = checkpoint.digest
+        options.skips_verification = skipsVerification
         var handle: OpaquePointer?
-        let result: Int32
-        if var calls = fileCalls {
-            result = withUnsafePointer(to: &calls) {
-                options.file_calls = $0
+        let result = (checksumPath ?? "").withCString { checksums in
+            withUnsafePointer(to: fileCalls ?? rp_file_calls()) { calls in
+                options.checksums_path = checksumPath == nil ? nil : checksums
+                options.file_calls = fileCalls == nil ? nil : calls
                 return rp_open(path, &options, &handle)
             }
-        } else {
-            result = rp_open(path, &options, &handle)
         }
         guard let handle, result == SQLITE_OK else { throw Self.cannotOpen(path, result) }
         self.handle = handle
@@ -58,6 +64,21 @@ final class Pager: @unchecked Sendable {
             if !isClosed { isClosed = rp_close(self.handle) == SQLITE_OK }
             return isClosed
         }
+    }
+
+    /// Calls `body` with the handle, unless the database is closed. It stays open until `body` returns.
+    @discardableResult
+    func ifOpen<Result: Sendable>(_ body: (OpaquePointer) -> Result) -> Result? {
+        self.isClosed.withLock { $0 ? nil : body(self.handle) }
+    }
+
+    var damage: rp_damage { rp_get_damage(self.handle) }
+
+    /// The digest of the committed view, and whether that database has no tables and no settings.
+    var digest: (value: UInt64, isBlank: Bool) {
+        var isBlank = false
+        let value = rp_committed_digest(self.handle, &isBlank)
+        return (value, isBlank)
     }
 
     var statistics: rp_statistics {
@@ -92,6 +113,8 @@ final class Pager: @unchecked Sendable {
         return (ResultCode(result), index)
     }
 
+    /// The digest of the database at the index that the current backfill reaches.
+    var backfillDigest: UInt64 { rp_backfill_digest(self.handle) }
     func runBackfill() -> ResultCode { ResultCode(rp_backfill_run(self.handle)) }
     func endBackfill(isComplete: Bool) { rp_backfill_end(self.handle, isComplete) }
     func reset(waitingAtMost microseconds: UInt32) -> ResultCode { ResultCode(rp_reset(self.handle, microseconds)) }

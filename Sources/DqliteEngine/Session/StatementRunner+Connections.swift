@@ -63,9 +63,14 @@ extension StatementRunner {
         let authorizer = Authorizer(
             isStateless: self.isStateless, isReadOnly: self.mode == .readOnly,
             maximumCacheSize: self.configuration.maximumCacheSize, view: view)
-        return try Connection(
-            view, of: self.database.pager, authorizer: authorizer, stopFlag: self.stopFlag,
-            limits: self.configuration)
+        do throws(EngineError) {
+            return try Connection(
+                view, of: self.database.pager, authorizer: authorizer, stopFlag: self.stopFlag,
+                limits: self.configuration)
+        } catch {
+            try self.database.checkDamage()
+            throw error
+        }
     }
 
     /// Whether the overlay of the session's connection was discarded.

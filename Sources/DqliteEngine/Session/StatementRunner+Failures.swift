@@ -13,6 +13,16 @@ extension StatementRunner {
                 outcome: self.execution?.effects.hasCommitted ?? false ? .unknown : .notCommitted)
         }
         var error = EngineError(code: UInt64(code.value), message: self.message(of: code))
+        do throws(EngineError) {
+            // SQLite can report a failed read as another error, such as a missing table.
+            try self.database.checkDamage()
+        } catch let damage {
+            error = damage
+            // Clients repeat requests that a node has rejected as not being the leader.
+            if error.code == FailureCode.notLeader, self.execution?.effects.hasCommitted == true {
+                return OverlayLoss.leadershipLost.error(outcome: .unknown)
+            }
+        }
         if let execution = self.execution {
             if execution.wasInTransaction, !self.isInTransaction {
                 error.message += "; the transaction was rolled back"

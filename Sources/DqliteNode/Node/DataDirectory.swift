@@ -16,7 +16,7 @@ import Synchronization
 /// The data directory of a node. An instance locks the directory until ``unlock()`` is called or the instance is
 /// deallocated.
 ///
-/// It contains the files `lock` and `identity` and the directories `databases` and `log`.
+/// It contains the files `lock` and `identity` and the directories `databases`, `checksums`, and `log`.
 final class DataDirectory: Sendable {
     let path: String
     /// The descriptor of the file `lock`, or -1 if a directory that is only read does not contain it.
@@ -26,6 +26,8 @@ final class DataDirectory: Sendable {
 
     /// The directory of the database files.
     var databases: String { self.path + "/databases" }
+    /// The directory in which the engine caches the checksums of the databases' pages.
+    var checksums: String { self.path + "/checksums" }
     /// The directory of the log files.
     var log: String { self.path + "/log" }
 

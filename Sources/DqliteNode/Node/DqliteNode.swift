@@ -338,6 +338,8 @@ public final class DqliteNode: Service {
             logger.error(
                 "A database file was removed; save a backup before this node stops, because it will not start again",
                 metadata: ["file.path": "\(path)"])
+        case .damaged(let database, let problem):
+            logger.error("A database is damaged", metadata: ["dqlite.database": "\(database)", "error": "\(problem)"])
         case .snapshotClosed(let database, let pages):
             logger.warning(
                 "Closed an old read snapshot to free memory",

@@ -129,8 +129,20 @@ final class Member: Sendable {
 
     /// Opens an engine, and applies all entries up to `applied`.
     func makeEngine(applied: LogIndex) throws -> Engine {
+        var configuration = self.configuration.engine(in: self.directory.databases)
+        configuration.checksumDirectory = self.directory.checksums
+        configuration.hasOtherCopies = { [id, driver, first = self.start.configurations.last?.configuration] in
+            // The driver has no view until it has started.
+            let voters = driver.view.configuration.voters
+            return (voters.isEmpty ? first?.voters ?? [] : voters).contains { $0 != id }
+        }
+        #if PlantedDefects
+            if getenv("DQLITE_PLANTED_DEFECT").map({ String(cString: $0) }) == "skips-verification" {
+                configuration.defects = .skipsVerification
+            }
+        #endif
         let engine = try Engine(
-            configuration: self.configuration.engine(in: self.directory.databases), replicator: self.driver,
+            configuration: configuration, replicator: self.driver,
             checkpoints: try self.log.checkpoints(ofFilesIn: self.directory.databases), events: self.report)
         do {
             try engine.redo(self.log, through: applied)

@@ -13,12 +13,14 @@ extension NodeIdentity: SealedRecord {}
 extension InstallationRecord: SealedRecord {}
 
 extension SealedRecord {
-    /// Encodes the record with its checksum.
-    func sealedBytes() throws(WireEncodingError) -> [UInt8] {
+    /// Encodes the record with its checksum, which also covers the messages that follow it.
+    func sealedBytes(followedBy others: [any DqliteMessage] = []) throws(WireEncodingError) -> [UInt8] {
+        var rest: [UInt8] = []
+        for other in others { rest += try other.dqliteBytes() }
         var record = self
         record.checksum = 0
-        record.checksum = CRC32C.checksum(try record.dqliteBytes())
-        return try record.dqliteBytes()
+        record.checksum = CRC32C.checksum(try record.dqliteBytes() + rest)
+        return try record.dqliteBytes() + rest
     }
 
     /// Decodes a record, and verifies its checksum.

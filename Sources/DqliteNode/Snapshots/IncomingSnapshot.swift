@@ -25,8 +25,10 @@ package protocol SnapshotStorage: Sendable {
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(SnapshotError)
     /// Ends the file and makes it durable.
     ///
-    /// - Parameter intent: The index of the newest entry whose pages the file may contain.
-    func endFile(intent: LogIndex) throws(SnapshotError)
+    /// - Parameters:
+    ///   - intent: The index of the newest entry whose pages the file may contain.
+    ///   - digest: The digest of the database after that entry, or zero.
+    func endFile(intent: LogIndex, digest: UInt64) throws(SnapshotError)
     /// Commits the snapshot. It replaces the node's databases when it is installed, at the latest after a restart.
     ///
     /// - Parameter newestIntent: The index of the newest entry whose pages any of the files may contain.
@@ -149,7 +151,7 @@ final class IncomingSnapshot: SnapshotStorage {
         }
     }
 
-    func endFile(intent: LogIndex) throws(SnapshotError) {
+    func endFile(intent: LogIndex, digest: UInt64 = 0) throws(SnapshotError) {
         guard intent <= Self.maximumIndex else {
             throw SnapshotError(.malformed, "the index of an entry is too large: \(intent)")
         }
@@ -161,7 +163,7 @@ final class IncomingSnapshot: SnapshotStorage {
             defer { close(file.descriptor) }
             try step(.endFile(file.name))
             try SnapshotFiles.sync(file.descriptor, path: file.path)
-            state.databases.append(SnapshotInstallation.Database(name: file.name, intent: intent))
+            state.databases.append(SnapshotInstallation.Database(name: file.name, intent: intent, digest: digest))
         }
     }
 
@@ -196,7 +198,7 @@ final class IncomingSnapshot: SnapshotStorage {
         do throws(WireEncodingError) {
             bytes = try InstallationRecord(
                 self.metadata, newestIntent: installation.newestIntent, databases: installation.databases
-            ).sealedBytes()
+            ).sealedBytes(followedBy: installation.databases.map { StoredDigest(digest: $0.digest) })
         } catch {
             throw SnapshotError(.malformed, "cannot write the record of the snapshot: \(error)")
         }

@@ -29,12 +29,13 @@ package struct InstallationPlan: Sendable {
 
     /// - Parameters:
     ///   - databases: For each database of the snapshot, the index of the newest entry whose pages its file may have.
+    ///   - digests: The digests of the databases after these entries, as far as they are known.
     ///   - log: The state of the node's log.
     ///   - term: The term of the log's entry at the snapshot's index, or `nil` if the log does not contain it.
     ///   - savedTerm: The newest term that the node has saved.
     package init(
-        for snapshot: SnapshotMetadata, databases: [DatabaseKey: LogIndex], log: Log.Status, term: Term?,
-        savedTerm: Term
+        for snapshot: SnapshotMetadata, databases: [DatabaseKey: LogIndex], digests: [DatabaseKey: UInt64] = [:],
+        log: Log.Status, term: Term?, savedTerm: Term
     ) {
         let index = snapshot.index
         let previous = log.firstIndex.previous
@@ -56,7 +57,10 @@ package struct InstallationPlan: Sendable {
                         index: snapshot.configurationIndex, data: snapshot.configuration.encoded()))))
         for name in Set(log.checkpoints.keys).union(databases.keys).sorted() {
             // The log forgets databases that the snapshot does not contain.
-            let progress = databases[name].map { CheckpointProgress(intent: max($0, index), done: index) }
+            let digest = digests[name] ?? 0
+            let progress = databases[name].map {
+                CheckpointProgress(intent: max($0, index), done: index, needsFile: digest != 0, digest: digest)
+            }
             steps.append(.changeLog(.saveCheckpoint(of: name.name, progress ?? CheckpointProgress())))
         }
         self.steps = steps + [.replaceFiles, .removeRecord]

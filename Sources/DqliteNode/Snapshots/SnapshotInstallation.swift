@@ -1,7 +1,9 @@
+import DqliteFraming
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire
+import NIOCore
 
 /// A complete snapshot, which replaces the databases and the log of this node.
 ///
@@ -14,6 +16,8 @@ struct SnapshotInstallation: Sendable {
         var name: String
         /// The index of the newest entry whose pages the file may contain.
         var intent: LogIndex
+        /// The digest of the database after that entry, or zero if the sender has not reported it.
+        var digest: UInt64 = 0
     }
 
     /// The result of an installation.
@@ -73,9 +77,14 @@ struct SnapshotInstallation: Sendable {
         if FileFormat.newer(in: bytes) != nil { throw newer }
         do {
             let record = try InstallationRecord(sealed: bytes)
+            var rest = ByteBuffer(bytes: bytes.dropFirst(try record.dqliteBytes().count))
+            let databases = try record.databases.map { database in
+                let stored: StoredDigest? = try rest.readSlice(length: 8)?.dqliteMessage()
+                return Database(name: database.name, intent: LogIndex(database.intent), digest: stored?.digest ?? 0)
+            }
             return SnapshotInstallation(
                 directory: directory, metadata: try record.metadata(), newestIntent: LogIndex(record.newestIntent),
-                databases: record.databases.map { Database(name: $0.name, intent: LogIndex($0.intent)) }, step: step)
+                databases: databases, step: step)
         } catch Configuration.DecodingError.newerVersion {
             throw newer
         } catch {
@@ -93,6 +102,7 @@ struct SnapshotInstallation: Sendable {
         let plan = InstallationPlan(
             for: self.metadata,
             databases: Dictionary(self.databases.map { (DatabaseKey($0.name), $0.intent) }, uniquingKeysWith: max),
+            digests: Dictionary(self.databases.map { (DatabaseKey($0.name), $0.digest) }, uniquingKeysWith: max),
             log: log.status, term: log.term(of: self.metadata.index), savedTerm: log.hardState.term)
         for step in plan.steps { try self.perform(step, log) }
         return plan.isOutdated ? .outdated : .installed

@@ -55,9 +55,11 @@ struct SnapshotSenderMachine {
             self.bytesSent += UInt64(bytes.readableBytes)
             self.state = .sent(chunkAt: now)
             return .send(.chunk(offset: offset, bytes))
-        case .success(.fileEnd(let intent)):
+        case .success(.fileEnd(let intent, let digest)):
             self.state = .sent(chunkAt: nil)
-            return .send(.fileEnd(SnapshotFileEnd(intent: intent.rawValue)))
+            var end = SnapshotFileEnd(intent: intent.rawValue)
+            end.digest = digest
+            return .send(.fileEnd(end))
         case .success(.end(let newestIntent)):
             self.state = .finishing
             return .send(.end(SnapshotEnd(newestIntent: newestIntent.rawValue)))

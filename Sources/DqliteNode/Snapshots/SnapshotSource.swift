@@ -17,8 +17,8 @@ package protocol SnapshotSource: Sendable {
 package enum SnapshotPiece: Hashable, Sendable {
     case file(name: String, size: Int)
     case bytes(ByteBuffer)
-    /// The end of a file, which may contain pages of entries up to `intent`.
-    case fileEnd(intent: LogIndex)
+    /// The end of a file, which may contain pages of entries up to `intent`. See ``EngineCopy/FileEnd``.
+    case fileEnd(intent: LogIndex, digest: UInt64 = 0)
     /// The end of the snapshot.
     case end(newestIntent: LogIndex)
 }
@@ -45,7 +45,8 @@ final class EngineSnapshotSource: SnapshotSource {
                 let bytes = try self.read(maximumSize)
                 if bytes.readableBytes > 0 { return .bytes(bytes) }
                 isInFile = false
-                return .fileEnd(intent: try self.copy.endFile())
+                let end = try self.copy.endFile()
+                return .fileEnd(intent: end.intent, digest: end.digest)
             }
         } catch {
             throw SnapshotError(.engine, error.message)

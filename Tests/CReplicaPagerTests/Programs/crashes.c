@@ -3,7 +3,6 @@
 // or scrambled. Redo from the last completed checkpoint to the end of the durable log must produce the same bytes as a
 // replay of the whole log.
 
-#include <sched.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -138,31 +137,27 @@ static uint8_t *crashed(uint8_t *bytes, size_t *size) {
     return file;
 }
 
-// Opens a database again, and retries while the file is busy. If another thread has just forked a process, the child
-// holds the file lock until it calls exec.
-static void open_again(const char *path, rp_database **out) {
-    int result = rp_open(path, NULL, out);
-    for (int i = 0; result == SQLITE_BUSY && i < 100000; i++) {
-        sched_yield();
-        result = rp_open(path, NULL, out);
-    }
-    OK(result);
-}
-
-// Applies the entries from first+1 through last to the file.
-static void replay(const char *path, uint32_t first, uint32_t last) {
+// Applies the entries from first+1 through last to the file, whose log has the given checkpoint record.
+// Returns `false` if the pager reports damage.
+static bool replay(const char *path, uint32_t first, uint32_t last, const rp_options *record) {
     rp_database *database;
-    open_again(path, &database);
-    for (uint32_t i = first; i < last; i++) {
+    open_when_free(path, record, &database);
+    uint8_t page[RP_PAGE_SIZE];
+    for (uint32_t i = first; i < last && rp_get_damage(database).kind == RP_DAMAGE_NONE; i++) {
         OK(apply_entry(database, &entries[i], i + 1));
-        if (one_in(2)) checkpoint_all(database); // redo in several steps
+        if (record != NULL && i + 1 >= record->intent) {
+            for (uint32_t n = rp_stored_pages(database); n > 0; n--) rp_read_stored(database, n, 1, page);
+        }
+        if (one_in(2) && rp_get_damage(database).kind == RP_DAMAGE_NONE) checkpoint_all(database); // redo in steps
     }
+    bool is_intact = rp_get_damage(database).kind == RP_DAMAGE_NONE;
     // Applying everything again changes nothing.
     OK(rp_close(database));
-    open_again(path, &database);
+    open_when_free(path, NULL, &database);
     for (uint32_t i = first; i < last; i++) OK(apply_entry(database, &entries[i], i + 1));
     checkpoint_all(database);
     OK(rp_close(database));
+    return is_intact;
 }
 
 static bool is_same_file(const char *path, const char *other) {
@@ -179,9 +174,9 @@ static bool is_same_file(const char *path, const char *other) {
 
 static bool run_trial(const char *directory, int control) {
     char *path = path_in(directory, "crash", 0), *broken = path_in(directory, "crash", 1);
-    char *whole = path_in(directory, "crash", 2);
+    char *whole = path_in(directory, "crash", 2), *sums = path_in(directory, "crash", 3);
     rp_file_calls calls = {NULL, watched_pwrite, watched_ftruncate, no_sync, no_sync};
-    rp_options options = {.file_calls = &calls};
+    rp_options options = {.file_calls = &calls, .checksums_path = sums};
     rp_database *database;
     sqlite3 *connection;
     OK(rp_open(path, &options, &database));
@@ -210,6 +205,7 @@ static bool run_trial(const char *directory, int control) {
         if (watch.is_watched && access(path, F_OK) == 0) before = bytes_of_file(path, &size);
         uint64_t index;
         OK(rp_backfill_begin(database, durable, &index));
+        options.digest = rp_backfill_digest(database);
         OK(rp_backfill_run(database));
         rp_backfill_end(database, true);
         if (!watch.is_watched) done = (uint32_t)index;
@@ -226,8 +222,10 @@ static bool run_trial(const char *directory, int control) {
     uint8_t *file = crashed(before, &size);
     FILE *out = fopen(broken, "wb");
     EXPECT(out != NULL && fwrite(file, 1, size, out) == size && fclose(out) == 0);
-    replay(whole, 0, durable);
-    replay(broken, control == 1 ? durable : done, durable);
+    EXPECT(replay(whole, 0, durable, NULL));
+    if (one_in(2)) unlink(sums);
+    rp_options record = {.done = done, .intent = reached, .digest = options.digest, .checksums_path = sums};
+    if (!replay(broken, control == 1 ? durable : done, durable, &record) && control == 0) FAIL("a false alarm");
     bool same = is_same_file(broken, whole);
     if (!same && control == 0) FAIL("differs from a replay: checkpoint %u to %u, durable %u", done, reached, durable);
     free(file);
@@ -237,7 +235,7 @@ static bool run_trial(const char *directory, int control) {
     for (uint32_t i = 0; i < entry_count; i++) free_entry(&entries[i]);
     entry_count = 0;
     unlink(path), unlink(broken), unlink(whole);
-    free(path), free(broken), free(whole);
+    free(path), free(broken), free(whole), free(sums);
     return same;
 }
 

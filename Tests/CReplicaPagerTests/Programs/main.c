@@ -17,9 +17,10 @@ int main(int count, char **words) {
     if (strcmp(program, "restrictions") == 0) return pager_restrictions(directory);
     if (strcmp(program, "out-of-memory") == 0) return pager_out_of_memory(directory);
     if (strcmp(program, "crashes") == 0) return pager_crashes(directory, seed, repetitions, variant);
+    if (strcmp(program, "damage") == 0) return pager_damage(directory, seed, repetitions);
     if (strcmp(program, "torture") == 0) return pager_torture(directory, seed, repetitions, variant);
     if (strcmp(program, "benchmark") == 0) return pager_benchmark(directory);
-    fprintf(stderr, "usage: pager-tests behavior|reads|restrictions|out-of-memory|crashes|torture|benchmark"
+    fprintf(stderr, "usage: pager-tests behavior|reads|restrictions|out-of-memory|crashes|damage|torture|benchmark"
                     " [directory [seed [count [variant]]]]\n");
     return 2;
 }

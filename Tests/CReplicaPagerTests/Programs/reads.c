@@ -69,7 +69,7 @@ static void shortened_file_causes_errors(const char *directory) {
     size_t size;
     free(bytes_of_file(path, &size));
     EXPECT(truncate(path, (off_t)size - RP_PAGE_SIZE) == 0);
-    EXPECT_RC(run(reader, "SELECT hex(b) FROM t"), SQLITE_IOERR_READ);
+    EXPECT_RC(run(reader, "SELECT hex(b) FROM t"), RP_DAMAGED);
     OK(sqlite3_close(reader));
     OK(rp_close(database));
     free(path);

@@ -1,5 +1,6 @@
 #include "support.h"
 
+#include <sched.h>
 #include <stdarg.h>
 #include <string.h>
 #include <time.h>
@@ -106,6 +107,14 @@ char *path_in(const char *directory, const char *name, int number) {
     snprintf(path, size, "%s/%s-%d.db", directory, name, number);
     unlink(path);
     return path;
+}
+
+void open_when_free(const char *path, const rp_options *options, rp_database **out) {
+    int result = rp_open(path, options, out);
+    for (double end = now() + 60; result == SQLITE_BUSY && now() < end; result = rp_open(path, options, out)) {
+        sched_yield();
+    }
+    OK(result);
 }
 
 void checkpoint_all(rp_database *database) {

@@ -43,6 +43,10 @@ uint8_t *bytes_of_file(const char *path, size_t *size);
 char *path_in(const char *directory, const char *name, int number); // removes the file if it exists
 void checkpoint_all(rp_database *database);                         // also resets the WAL
 
+// Opens a database, and retries while the file is busy. If another thread has just forked a process, the child holds
+// the file lock until it calls exec.
+void open_when_free(const char *path, const rp_options *options, rp_database **out);
+
 // A log entry: a copy of a batch.
 typedef struct entry {
     uint32_t count;

@@ -171,12 +171,14 @@ final class MemoryReplicator: Replicator {
         completion(self.state.withLock { !$0.isReplaced })
     }
 
-    func beginCheckpoint(of database: String, through index: LogIndex) throws(ReplicationFailure) {
-        try self.mark(database) { $0.intent = max($0.intent, index) }
+    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
+        try self.mark(database) { $0.begin(through: index, digest: digest) }
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
-        try self.mark(database) { ($0.done, $0.needsFile) = (index, needsFile) }
+    func endCheckpoint(
+        of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64
+    ) throws(ReplicationFailure) {
+        try self.mark(database) { $0.end(at: index, needsFile: needsFile, digest: digest) }
     }
 
     private func mark(_ database: String, _ change: (inout CheckpointProgress) -> Void) throws(ReplicationFailure) {

@@ -101,12 +101,17 @@ final class LocalReplicator: Replicator {
 
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) { completion(true) }
 
-    func beginCheckpoint(of database: String, through index: LogIndex) throws(ReplicationFailure) {
-        try self.mark { () throws(LogError) in try self.log.beginCheckpoint(of: database, through: index) }
+    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
+        try self.mark { () throws(LogError) in
+            try self.log.beginCheckpoint(of: database, through: index, digest: digest)
+        }
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
-        try self.mark { () throws(LogError) in try self.log.endCheckpoint(of: database, at: index, needsFile: needsFile)
+    func endCheckpoint(
+        of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64
+    ) throws(ReplicationFailure) {
+        try self.mark { () throws(LogError) in
+            try self.log.endCheckpoint(of: database, at: index, needsFile: needsFile, digest: digest)
         }
     }
 

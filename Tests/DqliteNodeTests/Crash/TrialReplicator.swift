@@ -114,13 +114,15 @@ final class TrialReplicator: Replicator {
 
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) { completion(true) }
 
-    func beginCheckpoint(of database: String, through index: LogIndex) throws(ReplicationFailure) {
+    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
         if self.defect == .skipsIntent { return }
-        try self.local.beginCheckpoint(of: database, through: index)
+        try self.local.beginCheckpoint(of: database, through: index, digest: digest)
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
-        try self.local.endCheckpoint(of: database, at: index, needsFile: needsFile)
+    func endCheckpoint(
+        of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64
+    ) throws(ReplicationFailure) {
+        try self.local.endCheckpoint(of: database, at: index, needsFile: needsFile, digest: digest)
         self.files.checkpointEnded(of: database, at: index)
     }
 

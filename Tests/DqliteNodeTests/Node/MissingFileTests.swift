@@ -124,31 +124,6 @@ struct MissingFileTests {
         #expect(recorded.events.withLock { $0.count { $0.message.hasPrefix("A database file was removed") } } == 1)
     }
 
-    /// A running node opens a file when it is first used, and lists its files when it sends a snapshot.
-    @Test(arguments: [false, true])
-    func runningNodeStops(sendsSnapshot: Bool) async throws {
-        try await withTemporaryDirectoryAsync { path in
-            try await withNode(in: path) { node in _ = try await node.opened { try await $0.exec(Self.fill) } }
-            try Self.forgetFiles(in: path, removingEntries: true)
-            let node = DqliteNode(
-                configuration: .init(address: .hostname("127.0.0.1", port: 0), dataDirectory: path),
-                logger: .init(label: "test") { _ in RecordedLog() })
-            let run = Task { try await node.run() }
-            _ = try await node.waitUntilReady()
-            try Damage.removed.apply(to: path + "/databases/test")
-            let engine = try #require(node.member.withLock { $0?.engines.engine })
-            #expect(throws: EngineError.self) {
-                if sendsSnapshot {
-                    _ = try engine.beginCopy { _ in }
-                } else {
-                    _ = try engine.openSession(database: "test", encoding: .dqlite, isStateless: true)
-                }
-            }
-            let error = try await #require(throws: DqliteNodeError.self) { try await run.value }
-            #expect(error.message.contains("databases/test is missing"))
-        }
-    }
-
     @Test(arguments: ["identity", "log", "empty identity", "empty segment", "identity and databases"])
     func errorsNameTheFileAndKeepTheData(_ loss: String) async throws {
         try await withTemporaryDirectoryAsync { path in

@@ -134,6 +134,10 @@ import Testing
         let follower = try scene.follower()
         let (metadata, steps) = (scene.content.metadata, Steps())
         #expect(try Self.run(follower, scene.content, steps))
+        func progress(of file: Int, intent: LogIndex) -> CheckpointProgress {
+            let digest = scene.content.files[file].digest
+            return CheckpointProgress(intent: intent, done: metadata.index, needsFile: true, digest: digest)
+        }
         #expect(
             steps.all.filter { if case .writeFile = $0 { false } else { true } } == [
                 .beginFile("one.db"), .endFile("one.db"), .beginFile("two.db"), .endFile("two.db"), .writeRecord,
@@ -143,11 +147,8 @@ import Testing
                         StoredConfiguration(
                             index: metadata.configurationIndex, data: metadata.configuration.encoded()))),
                 .changeLog(.saveCheckpoint(of: "old.db", CheckpointProgress())),
-                .changeLog(
-                    .saveCheckpoint(
-                        of: "one.db", CheckpointProgress(intent: scene.content.newestIntent, done: metadata.index))),
-                .changeLog(
-                    .saveCheckpoint(of: "two.db", CheckpointProgress(intent: metadata.index, done: metadata.index))),
+                .changeLog(.saveCheckpoint(of: "one.db", progress(of: 0, intent: scene.content.newestIntent))),
+                .changeLog(.saveCheckpoint(of: "two.db", progress(of: 1, intent: metadata.index))),
                 .moveOldFiles, .moveNewFiles, .syncMoves, .retireRecord, .syncRetirement, .cleanUp,
             ])
         try Self.checkNew(follower, scene)

@@ -12,6 +12,7 @@ struct SnapshotContent {
         var size: Int
         var chunks: [[UInt8]] = []
         var intent = LogIndex.zero
+        var digest: UInt64 = 0
     }
 
     var metadata: SnapshotMetadata
@@ -43,7 +44,8 @@ struct SnapshotContent {
                 if count == 0 { break }
                 file.chunks.append(Array(buffer[..<count]))
             }
-            file.intent = try copy.endFile()
+            let end = try copy.endFile()
+            (file.intent, file.digest) = (end.intent, end.digest)
             self.files.append(file)
         }
         self.newestIntent = copy.finish()
@@ -74,7 +76,7 @@ struct SnapshotContent {
                 try incoming.write(chunk, at: UInt64(offset))
                 offset += chunk.count
             }
-            try incoming.endFile(intent: file.intent)
+            try incoming.endFile(intent: file.intent, digest: file.digest)
         }
         return try incoming.finish(newestIntent: self.newestIntent)
     }

@@ -163,12 +163,17 @@ private final class FollowingReplicator: Replicator {
 
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) { completion(true) }
 
-    func beginCheckpoint(of database: String, through index: LogIndex) throws(ReplicationFailure) {
-        try Self.mark { () throws(LogError) in try self.log.beginCheckpoint(of: database, through: index) }
+    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
+        try Self.mark { () throws(LogError) in
+            try self.log.beginCheckpoint(of: database, through: index, digest: digest)
+        }
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
-        try Self.mark { () throws(LogError) in try self.log.endCheckpoint(of: database, at: index, needsFile: needsFile)
+    func endCheckpoint(
+        of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64
+    ) throws(ReplicationFailure) {
+        try Self.mark { () throws(LogError) in
+            try self.log.endCheckpoint(of: database, at: index, needsFile: needsFile, digest: digest)
         }
     }
 

@@ -194,7 +194,7 @@ private final class ReceivedSnapshot: SnapshotStorage, @unchecked Sendable {
         self.size += copy.count
     }
 
-    func endFile(intent: LogIndex) throws(SnapshotError) {
+    func endFile(intent: LogIndex, digest: UInt64) throws(SnapshotError) {
         try self.change { () throws(LogFileError) in try self.files.syncIncoming() }
     }
 

@@ -24,16 +24,15 @@ extension EngineDatabase: Replicator {
         self.node.confirmLeadership(completion)
     }
 
-    func beginCheckpoint(of database: String, through index: LogIndex) throws(ReplicationFailure) {
+    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
         let waits = self.cluster.defect != .pagesBeforeIntent
-        try self.saveCheckpoint(waits: waits) { $0.intent = max($0.intent, index) }
+        try self.saveCheckpoint(waits: waits) { $0.begin(through: index, digest: digest) }
     }
 
-    func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool) throws(ReplicationFailure) {
-        try self.saveCheckpoint { checkpoint in
-            checkpoint.done = max(checkpoint.done, index)
-            checkpoint.intent = max(checkpoint.intent, checkpoint.done)
-        }
+    func endCheckpoint(
+        of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64
+    ) throws(ReplicationFailure) {
+        try self.saveCheckpoint { $0.end(at: index, needsFile: needsFile, digest: digest) }
     }
 
     private func saveCheckpoint(

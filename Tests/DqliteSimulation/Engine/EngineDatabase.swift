@@ -90,7 +90,7 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
             checkpoints: self.checkpoint.intent > .zero ? [DatabaseKey(DatabaseFiles.database): position] : [:]
         ) { [unowned self] event in
             switch event {
-            case .failed: self.hasFailed = true
+            case .failed, .damaged: self.hasFailed = true
             case .checkpointFailed: self.cluster.checks.count("failed checkpoints")
             case .overlayLost: self.cluster.checks.count("lost overlays")
             case .checkpointRecovered, .fileRemoved, .snapshotClosed: break

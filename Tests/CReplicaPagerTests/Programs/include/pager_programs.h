@@ -21,6 +21,9 @@ int pager_out_of_memory(const char *directory);
 /// - control: 1 to skip redo, which the test must then detect, or 0 for a normal run.
 int pager_crashes(const char *directory, unsigned seed, int trials, int control);
 
+/// Changes, shortens, and replaces a database file and its checksums, and checks that exactly the damage is reported.
+int pager_damage(const char *directory, unsigned seed, int trials);
+
 /// Runs three replicas with readers and checkpoints. Terms end at random with entries in flight.
 /// - style: 0 for many short terms, 1 for long terms and long snapshots.
 int pager_torture(const char *directory, unsigned seed, int terms, int style);

@@ -1,0 +1,102 @@
+internal import DqliteProtocol
+package import DqliteRaft
+internal import Synchronization
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#else
+    internal import Darwin
+#endif
+
+/// Finds damaged files, and describes the databases for comparisons with other nodes (rule 44).
+extension Engine {
+    /// The position of a scan, which reads all pages of all files.
+    package struct Scan: Sendable {
+        /// The databases that are left, or `nil` before the first step. The last one is being read.
+        fileprivate var keys: [DatabaseKey]?
+        fileprivate var page = 0
+
+        package init() {}
+    }
+
+    /// The problem of each damaged database.
+    package var damage: [DatabaseKey: String] { self.parts.damaged.problems }
+
+    /// Verifies up to `count` more pages of one file. May wait for the disk. Damage causes an event.
+    ///
+    /// - Returns: `true` if the scan is complete.
+    package func advance(_ scan: inout Scan, pages count: Int) -> Bool {
+        let keys = scan.keys ?? self.state.withLock { $0.keys.sorted(by: >) }
+        scan.keys = keys
+        guard let key = keys.last else { return true }
+        if let database = try? self.beginUse(of: key) {
+            defer { self.endUse(of: database) }
+            if scan.page == 0 { database.checkName() }
+            let pages = scan.page..<max(scan.page, min(scan.page + count, database.storedPages))
+            scan.page += count
+            if (try? database.readStored(pages)) != nil, pages.count == count { return false }
+        }
+        scan.keys?.removeLast()
+        scan.page = 0
+        return keys.count == 1
+    }
+
+    /// Returns the digests of the databases after all entries up to `index`, which must be applied. Leaves out empty
+    /// and damaged databases. Returns `nil` if the engine does not know that state, or has not recovered yet.
+    package func digests(at index: LogIndex) -> [DatabaseKey: UInt64]? {
+        let damage = self.damage
+        return self.state.withLock { state in
+            guard !state.isRecovering, state.closeReason == nil, index >= state.recoveredIndex else { return nil }
+            var digests: [DatabaseKey: UInt64] = [:]
+            for key in state.keys where damage[key] == nil {
+                var digest: UInt64?
+                if let open = state.databases[key] {
+                    digest = open.database.state.withLock { $0.digests.digest(at: index) }
+                } else if let progress = state.checkpoints[key], progress.intent <= index {
+                    digest = progress.needsFile ? progress.digest : DigestHistory.blank
+                }
+                guard let digest, digest != 0 else { return nil }
+                if digest != DigestHistory.blank { digests[key] = digest }
+            }
+            return digests
+        }
+    }
+
+    /// Stops serving and changing a database, because it differs from the other copies.
+    package func reject(_ key: DatabaseKey, because problem: String) {
+        self.parts.damaged.record(key, problem)
+        self.state.withLock { $0.databases[key]?.database }?.setDamaged(problem)
+    }
+
+    /// Opens each file once. If its checksums are missing, this reads the whole file, which must not happen later on a
+    /// client's thread. Records the digests of files that an earlier release or an import has written.
+    ///
+    /// - Throws: SQLITE_CORRUPT if a file is damaged and no other node has a copy.
+    func checkFiles() throws(EngineError) {
+        let checkpoints = self.state.withLock { $0.checkpoints }
+        if let directory = self.configuration.checksumDirectory {
+            // Errors do no harm, because these files are only a cache.
+            mkdir(directory, 0o700)
+            for key in (try? Self.files(in: directory)) ?? [] where checkpoints[key] == nil {
+                unlink("\(directory)/\(key)")
+            }
+        }
+        for (key, recorded) in checkpoints.sorted(by: { $0.key < $1.key }) {
+            let progress = self.state.withLock { state in
+                _ = try? self.database(named: key.name, &state)
+                if recorded.intent == recorded.done { _ = Self.closeIfComplete(key, &state) }
+                Self.forgetUnused(key, &state)
+                return state.progress(of: key)
+            }
+            guard let progress, progress.digest != recorded.digest else { continue }
+            // If the disk is full, the next start tries again.
+            try? self.parts.replicator.endCheckpoint(
+                of: key.name, at: progress.done, needsFile: progress.needsFile, digest: progress.digest)
+        }
+        guard let problem = self.damage.values.min(), !self.configuration.hasOtherCopies() else { return }
+        _ = self.closeDatabases()
+        throw EngineError(code: FailureCode.corrupt, message: problem)
+    }
+}

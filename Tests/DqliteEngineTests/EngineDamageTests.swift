@@ -1,0 +1,164 @@
+import DqliteProtocol
+import DqliteRaft
+import Foundation
+import Synchronization
+import Testing
+
+@testable import DqliteEngine
+
+/// An engine verifies what it reads from its files (rule 44).
+@Suite("Damaged files") struct EngineDamageTests {
+    private static let fill = """
+        CREATE TABLE t (id INTEGER PRIMARY KEY, v);
+        WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 2000)
+        INSERT INTO t (v) SELECT printf('%d owes 100 %.80c', x, '.') FROM c
+        """
+
+    private static func withChecksums(_ configuration: inout EngineConfiguration) {
+        configuration.checksumDirectory = configuration.directory + "/checksums-journal"
+    }
+
+    /// Returns a closed engine with the databases "test" and "other".
+    private static func filled() throws -> TestEngine {
+        let engine = try TestEngine(Self.withChecksums)
+        for name in ["test", "other"] { try engine.session(name).exec(Self.fill) }
+        engine.engine.close()
+        return engine
+    }
+
+    /// Changes a value in the file of "test" in place.
+    private static func changeValue(of engine: TestEngine) throws {
+        let url = URL(filePath: engine.directory + "/test")
+        let range = try #require(try Data(contentsOf: url).range(of: Data("1500 owes 100".utf8)))
+        let file = try FileHandle(forWritingTo: url)
+        try file.seek(toOffset: UInt64(range.lowerBound))
+        try file.write(contentsOf: Data("1500 owes 900".utf8))
+        try file.close()
+    }
+
+    private static func scan(_ engine: Engine) {
+        var scan = Engine.Scan()
+        while !engine.advance(&scan, pages: 7) {}
+    }
+
+    enum Reader: CaseIterable { case query, write, dump, snapshot, scan }
+
+    @Test(arguments: Reader.allCases, [false, true])
+    func changedByteIsNeverUsed(by reader: Reader, hasOtherCopies: Bool) throws {
+        let first = try Self.filled()
+        try Self.changeValue(of: first)
+        let engine = try TestEngine(after: first) {
+            Self.withChecksums(&$0)
+            $0.hasOtherCopies = { hasOtherCopies }
+        }
+        let (session, entries) = (try engine.session(), engine.log.now.entries.count)
+        #expect(engine.engine.damage.isEmpty)
+        if reader == .scan { Self.scan(engine.engine) }
+        let error = failure {
+            switch reader {
+            case .query: _ = try session.query("SELECT v FROM t WHERE id = 1500")
+            case .write: try session.exec("UPDATE t SET v = 'paid' WHERE id = 1501")
+            case .dump: _ = try engine.dump("test").get()
+            case .scan: _ = try session.query("SELECT v FROM t WHERE id = 1")
+            case .snapshot:
+                let copy = try engine.engine.beginCopy { _ in }
+                let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: 10_000, alignment: 8)
+                defer { memory.deallocate() }
+                while try copy.nextFile() != nil {
+                    while try copy.read(into: memory) > 0 {}
+                    _ = try copy.endFile()
+                }
+            }
+        }
+        #expect(error?.code == (hasOtherCopies ? FailureCode.notLeader : FailureCode.corrupt))
+        #expect(error?.message.contains("/test is damaged: page ") == true)
+        #expect(error?.outcome == .notCommitted)
+        #expect(engine.log.now.entries.count == entries)
+        #expect(Array(engine.engine.damage.keys) == [DatabaseKey("test")])
+        #expect(failure { try engine.session() }?.message == error?.message)
+        #expect(failure { try engine.engine.beginCopy { _ in } } != nil)
+        #expect(try engine.session("other").query("SELECT count(*) FROM t").rows == [[.integer(2000)]])
+    }
+
+    @Test func lostChecksumsAreComputedAndComparedWithTheDigest() throws {
+        let first = try Self.filled()
+        let checksums = first.directory + "/checksums-journal"
+        let saved = try #require(PageChecksums(contentsOf: checksums + "/test"))
+        #expect(saved.digest == first.log.now.checkpoints[DatabaseKey("test")]?.digest)
+        try FileManager.default.removeItem(atPath: checksums)
+        try TestEngine(after: first, Self.withChecksums).engine.close()
+        #expect(PageChecksums(contentsOf: checksums + "/test")?.values == saved.values)
+
+        try FileManager.default.removeItem(atPath: checksums)
+        try Self.changeValue(of: first)
+        let error = failure { try TestEngine(after: first, Self.withChecksums) }
+        #expect(error?.message.hasSuffix("/test is damaged: its content is not what this node has written") == true)
+    }
+
+    @Test func fileWithoutDigestIsTrustedOnce() throws {
+        let first = try Self.filled()
+        let digest = first.log.now.checkpoints[DatabaseKey("test")]?.digest
+        first.log.change { $0.checkpoints[DatabaseKey("test")]?.digest = 0 }
+        try TestEngine(after: first).engine.close()
+        #expect(first.log.now.checkpoints[DatabaseKey("test")]?.digest == digest)
+    }
+
+    @Test func fileThatTheLogDoesNotKnowIsNeitherServedNorSent() throws {
+        let first = try Self.filled()
+        try FileManager.default.copyItem(atPath: first.directory + "/test", toPath: first.directory + "/stray")
+        let engine = try TestEngine(after: first)
+        let copy = try engine.engine.beginCopy { _ in }
+        var names: [String] = []
+        while let file = try copy.nextFile() {
+            names.append(file.name)
+            _ = try copy.endFile()
+        }
+        #expect(names == ["other", "test"])
+        #expect(failure { try engine.session("stray") }?.message.contains("was not written by this node") == true)
+    }
+
+    @Test func followerKeepsDamagedFileAndItsEntries() throws {
+        let first = try Self.filled()
+        let file = URL(filePath: first.directory + "/test")
+        let (intact, checkpoints) = (try Data(contentsOf: file), first.log.now.checkpoints)
+        let leader = try TestEngine(after: first)
+        try leader.session().exec("DELETE FROM t")
+        let deletion = LogIndex(UInt64(leader.log.now.entries.count))
+        try leader.session("other").exec("DELETE FROM t")
+        leader.log.change { $0.markFailure = .failed("the process was killed") }
+        leader.engine.close()
+        leader.log.change { ($0.checkpoints, $0.markFailure, $0.released) = (checkpoints, nil, .zero) }
+        try intact.prefix(40960).write(to: file)
+
+        let follower = try TestEngine(after: first, leads: false) { $0.hasOtherCopies = { true } }
+        #expect(follower.engine.damage[DatabaseKey("test")]?.contains("has 40960 bytes") == true)
+        follower.engine.close()
+        #expect(try #require(follower.log.now.checkpoints[DatabaseKey("other")]).done > deletion)
+        #expect(follower.log.now.released < deletion)
+        #expect(try Data(contentsOf: file) == intact.prefix(40960))
+    }
+
+    @Test func replicasHaveTheSameDigestsAtTheSameIndex() throws {
+        let leader = try TestEngine { $0.checkpointPages = 8 }
+        let session = try leader.session()
+        var digests: [LogIndex: [DatabaseKey: UInt64]] = [:]
+        for sql in [Self.fill, "DELETE FROM t WHERE id > 9", "VACUUM", "INSERT INTO t (v) VALUES (zeroblob(99999))"] {
+            try session.exec(sql)
+            let index = LogIndex(UInt64(leader.log.now.entries.count))
+            digests[index] = leader.engine.digests(at: index)
+            let file = try leader.dump("test").get().files[0].content
+            let checksums = stride(from: 0, to: file.count, by: 4096).map { offset in
+                file[offset..<offset + 4096].withUnsafeBytes {
+                    PageChecksums.checksum(of: $0, number: UInt32(offset / 4096 + 1))
+                }
+            }
+            #expect(digests[index] == [DatabaseKey("test"): PageChecksums(values: checksums).digest])
+        }
+        try leader.delete("test").get()
+        let (follower, entries) = (try TestEngine(leads: false), leader.log.now.entries)
+        for (position, entry) in entries.enumerated() { try follower.log.apply(entry, position, to: follower.engine) }
+        for (index, expected) in digests { #expect(follower.engine.digests(at: index) == expected) }
+        #expect(Set(digests.values).count == 4)
+        #expect(follower.engine.digests(at: LogIndex(UInt64(entries.count))) == [:])
+    }
+}
