@@ -32,6 +32,7 @@ final class ClusterNode {
     var address: String { "127.0.0.1:\(self.port)" }
     private var name: String { "\(self.implementation.rawValue)-\(self.id)" }
     private var log: URL { self.directory.appending(path: self.name + ".log") }
+    var dataDirectory: URL { self.directory.appending(path: self.name) }
     var isRunning: Bool { self.process?.isRunning ?? false }
 
     func start() throws {
@@ -39,8 +40,7 @@ final class ClusterNode {
         let process = try ServerProcess(
             self.implementation.executable,
             self.implementation.arguments(
-                id: self.id, address: self.address, directory: self.directory.appending(path: self.name),
-                first: self.first),
+                id: self.id, address: self.address, directory: self.dataDirectory, first: self.first),
             errors: self.log)
         Cleanup.shared.add(process.id)
         self.process = process

@@ -49,7 +49,7 @@ struct CompareCommand: AsyncParsableCommand {
     func run() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let setup = Setup(
-            sides: self.side.map { [$0] } ?? Implementation.allCases, nodes: self.nodes,
+            sides: self.side.map { [$0] } ?? [.ours, .c], nodes: self.nodes,
             rounds: self.rounds ?? (self.quick ? 1 : 5),
             time: .milliseconds(Int((self.seconds ?? (self.quick ? 0.3 : 2)) * 1000)),
             rows: self.quick ? 5000 : 100_000,

@@ -1,0 +1,137 @@
+import ArgumentParser
+import BenchmarkSupport
+import DqliteClient
+import Foundation
+import NIOCore
+import NIOPosix
+
+/// `cluster-benchmark release`: compares today's program with an earlier release.
+struct ReleaseCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "release", abstract: "Compare the speed and the memory with those of an earlier release.",
+        discussion: """
+            Clusters of three nodes insert and select rows. Single nodes with a large database restart, and scan it. \
+            The two programs take turns. The variable RELEASED_DQLITE names the earlier one.
+            """)
+
+    @Option(help: "Number of rounds. The table shows medians.") var rounds = 9
+    @Option(help: "Length of a round of inserts or selects in seconds.") var seconds = 1.0
+    @Option(help: "Size of the large database in megabytes.") var megabytes = 5000
+
+    func run() async throws {
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let directory = try Disk.makeDirectory(for: "cluster-benchmark")
+        defer { try? FileManager.default.removeItem(at: directory) }
+        Cleanup.shared.handleSignals(removing: directory)
+        printLine(Machine.description(of: directory) + ", " + Machine.date)
+        var table = Table([
+            .init(title: "measurement", width: 44, isLeft: true), .init(title: "today", width: 9),
+            .init(title: "release", width: 9), .init(title: "today / release", width: 15),
+        ])
+        table.showTitles()
+        try await self.withClusters(of: 3, in: directory, group) { try await self.compareLoad($0, group, &table) }
+        try await self.withClusters(of: 1, in: directory, group) { try await self.compareLargeDatabase($0, &table) }
+        try await group.shutdownGracefully()
+    }
+
+    private func withClusters(
+        of nodes: Int, in directory: URL, _ group: MultiThreadedEventLoopGroup, _ body: ([Cluster]) async throws -> Void
+    ) async throws {
+        let folder = directory.appending(path: "\(nodes)")
+        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        var clusters: [Cluster] = []
+        defer { for cluster in clusters { cluster.stop() } }
+        for implementation in [Implementation.ours, .release] {
+            clusters.append(try await Cluster.start(implementation, nodes: nodes, in: folder, group: group))
+        }
+        try await body(clusters)
+    }
+
+    /// Measures both clusters in each round, and adds the medians and the median of the rounds' ratios.
+    private func compare(
+        _ title: String, _ clusters: [Cluster], _ table: inout Table, _ measure: (Cluster) async throws -> Double
+    ) async throws {
+        var values: [[Double]] = [[], []]
+        for round in 0..<self.rounds {
+            // Alternate the order, because each side affects the disk for the next one.
+            for side in round.isMultiple(of: 2) ? [0, 1] : [1, 0] {
+                values[side].append(try await measure(clusters[side]))
+            }
+        }
+        table.add([title] + (values + [zip(values[0], values[1]).map(/)]).map { text(median($0)) })
+    }
+
+    private func compareLoad(
+        _ clusters: [Cluster], _ group: MultiThreadedEventLoopGroup, _ table: inout Table
+    ) async throws {
+        let load = Load(
+            group: group, data: Dataset(rows: 100_000),
+            backoff: Backoff(first: .milliseconds(10), longest: .milliseconds(100)))
+        for cluster in clusters {
+            try await cluster.withConnection { connection in
+                try await load.data.fill(connection, for: [.selects])
+                for sql in Workload.schema { try await connection.execute(DqliteQuery(unsafeSQL: sql)) }
+            }
+        }
+        for workload in [Workload.inserts, .selects] {
+            for clients in [1, 16] {
+                try await self.compare("\(workload.title), \(clients) at a time, per s", clusters, &table) {
+                    try await load.run(workload, on: $0, clients: clients, time: .seconds(self.seconds)).round.rate
+                }
+            }
+        }
+    }
+
+    private func compareLargeDatabase(_ clusters: [Cluster], _ table: inout Table) async throws {
+        // A page holds 19 of these rows, so each statement adds 20 MB.
+        let fill: DqliteQuery = """
+            WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 92800)
+            INSERT INTO large (account, note) SELECT x % 1000, printf('%.200c', '.') FROM c
+            """
+        for cluster in clusters {
+            try await cluster.withConnection { connection in
+                try await connection.execute("CREATE TABLE large (id INTEGER PRIMARY KEY, account, note)")
+                for _ in 0..<self.megabytes / 20 { try await connection.execute(fill) }
+            }
+        }
+        func seconds(_ cluster: Cluster, _ query: DqliteQuery, startsNode: Bool = false) async throws -> Double {
+            try await ContinuousClock().measure {
+                if startsNode { try cluster.nodes[0].start() }
+                try await cluster.withConnection { _ = try await $0.value(query, as: Int.self) }
+            }.inSeconds
+        }
+        try await self.compare("restart until the first read, ms", clusters, &table) { cluster in
+            cluster.stop()
+            try cluster.evictDatabase()
+            return 1000 * (try await seconds(cluster, "SELECT account FROM large WHERE id = 1", startsNode: true))
+        }
+        try await self.compare("anonymous memory after the restart, MB", clusters, &table) {
+            Double($0.nodes[0].memory.anonymous) / 1e6
+        }
+        for isCached in [false, true] {
+            let title = "scan from \(isCached ? "the system's cache" : "the disk"), MB per s"
+            try await self.compare(title, clusters, &table) { cluster in
+                if !isCached { try cluster.evictDatabase() }
+                return Double(self.megabytes) / (try await seconds(cluster, "SELECT sum(account) FROM large"))
+            }
+        }
+    }
+}
+
+extension Cluster {
+    fileprivate func withConnection(_ body: (DqliteConnection) async throws -> Void) async throws {
+        let connection = try await self.connect()
+        try await body(connection)
+        await connection.close()
+    }
+
+    /// Removes the first node's database file from the system's cache.
+    fileprivate func evictDatabase() throws {
+        let file = try FileHandle(
+            forReadingFrom: self.nodes[0].dataDirectory.appending(path: "databases/" + Self.database))
+        #if os(Linux)
+            posix_fadvise(file.fileDescriptor, 0, 0, POSIX_FADV_DONTNEED)
+        #endif
+        try file.close()
+    }
+}
