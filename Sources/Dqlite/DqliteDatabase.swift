@@ -164,7 +164,9 @@ public final class DqliteDatabase: Service {
     private func runClient() async throws {
         // If the node fails, `run()` reports its error.
         guard let address = try? await self.node.waitUntilReady() else { return }
-        self.client.setMembers([self.node.localAccess.flatMap { DqliteAddress($0.address) } ?? address])
+        let own = self.node.localAccess.flatMap { DqliteAddress($0.address) } ?? address
+        // A node that is being repaired does not know the leader yet.
+        self.client.setMembers([own] + self.node.formerAddresses.filter { $0 != own })
         async let running: Void = self.client.run()
         do {
             try await self.prepare()

@@ -432,11 +432,11 @@ public final class Log: Sendable {
     /// - Parameter segment: The segment in which the error occurred, if any.
     /// - Returns: `false` if the error does not matter, because the log has removed the segment in the meantime.
     @discardableResult
-    private func stop(ifDamage error: LogError, in segment: UInt64?) -> Bool {
+    private func stop(ifDamage error: LogError?, in segment: UInt64?) -> Bool {
         defer { self.state.wake() }
         return self.state.withLock { state in
             if let segment, segment < state.machine.segments[0].number { return false }
-            if error.isDamage { state.machine.fail(error) }
+            if let error, error.isDamage { state.machine.fail(error) }
             return true
         }
     }
@@ -444,11 +444,12 @@ public final class Log: Sendable {
     /// Verifies the next synced records, and checks that all files still have their names and sizes. Blocks on disk
     /// I/O, but does not delay writes of records.
     ///
-    /// - Parameter maximumSize: The approximate number of bytes to verify. The method verifies at least one record.
+    /// - Parameters:
+    ///   - maximumSize: The approximate number of bytes to verify. The method verifies at least one record.
+    ///   - stopsAtDamage: Whether damage stops the log.
     /// - Returns: `true` if a pass over the log has ended. The next call starts another one.
-    /// - Throws: ``LogError/damaged(file:offset:reason:)``, which also stops the log, or the error that has already
-    ///   stopped it.
-    public func scan(maximumSize: Int) throws(LogError) -> Bool {
+    /// - Throws: ``LogError/damaged(file:offset:reason:)``, or the error that has already stopped the log.
+    public func scan(maximumSize: Int, stopsAtDamage: Bool = true) throws(LogError) -> Bool {
         let (parts, manifest) = try self.state.withLock { (state) throws(LogError) -> ([LogScan.Part], [any LogFile]) in
             if let failure = state.machine.failure { throw failure }
             let parts = state.machine.segmentsOnDisk.map { segment in
@@ -476,7 +477,7 @@ public final class Log: Sendable {
                 return try scan.advance(over: parts, logID: self.logID, maximumSize: maximumSize)
             }
         } catch {
-            guard self.stop(ifDamage: error, in: segment) else { return false }
+            guard self.stop(ifDamage: stopsAtDamage ? error : nil, in: segment) else { return false }
             throw error
         }
     }

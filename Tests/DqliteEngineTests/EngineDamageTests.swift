@@ -38,7 +38,7 @@ import Testing
 
     private static func scan(_ engine: Engine) {
         var scan = Engine.Scan()
-        while !engine.advance(&scan, pages: 7) {}
+        while !scan.isComplete { scan = engine.advanced(scan, pages: 7) }
     }
 
     enum Reader: CaseIterable { case query, write, dump, snapshot, scan }

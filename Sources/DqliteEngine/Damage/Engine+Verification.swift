@@ -17,30 +17,33 @@ extension Engine {
         /// The databases that are left, or `nil` before the first step. The last one is being read.
         fileprivate var keys: [DatabaseKey]?
         fileprivate var page = 0
+        package fileprivate(set) var pagesRead = 0
 
         package init() {}
+
+        package var isComplete: Bool { self.keys?.isEmpty == true }
     }
 
     /// The problem of each damaged database.
     package var damage: [DatabaseKey: String] { self.parts.damaged.problems }
 
-    /// Verifies up to `count` more pages of one file. May wait for the disk. Damage causes an event.
-    ///
-    /// - Returns: `true` if the scan is complete.
-    package func advance(_ scan: inout Scan, pages count: Int) -> Bool {
-        let keys = scan.keys ?? self.state.withLock { $0.keys.sorted(by: >) }
-        scan.keys = keys
-        guard let key = keys.last else { return true }
+    /// Verifies up to `count` more pages of one file, and returns the new position. May wait for the disk. Damage
+    /// causes an event.
+    package func advanced(_ position: Scan, pages count: Int) -> Scan {
+        var scan = position
+        scan.keys = scan.keys ?? self.state.withLock { $0.keys.sorted(by: >) }
+        guard let key = scan.keys?.last else { return scan }
         if let database = try? self.beginUse(of: key) {
             defer { self.endUse(of: database) }
             if scan.page == 0 { database.checkName() }
             let pages = scan.page..<max(scan.page, min(scan.page + count, database.storedPages))
             scan.page += count
-            if (try? database.readStored(pages)) != nil, pages.count == count { return false }
+            scan.pagesRead += pages.count
+            if (try? database.readStored(pages)) != nil, pages.count == count { return scan }
         }
         scan.keys?.removeLast()
         scan.page = 0
-        return keys.count == 1
+        return scan
     }
 
     /// Returns the digests of the databases after all entries up to `index`, which must be applied. Leaves out empty

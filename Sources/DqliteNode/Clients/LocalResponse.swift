@@ -28,6 +28,7 @@ extension NodeState {
             guard cluster.format <= ServersResponse.highestRevision else {
                 return .now(EngineError.malformed("unrecognized cluster format \(cluster.format)").response)
             }
+            if cluster.reportsCopy { return self.report(for: cluster) }
             guard cluster.raiseVersion else { return .now(.servers(self.servers)) }
             return .later { respond in
                 self.raiseVersion { result in
@@ -85,6 +86,16 @@ extension NodeState {
     /// node until the leader has changed it, and a node of another cluster may be listening there.
     private func address(of server: Configuration.Server) -> String {
         server.id.rawValue == self.id ? self.address : server.address
+    }
+
+    private func report(for request: ClusterRequest) -> LocalResponse {
+        .later { respond in
+            self.reportCopy(request) { result in
+                var servers = self.servers
+                servers.copies = (try? result.get()).map { [$0] } ?? []
+                respond(result.map { _ in .servers(servers) }.response)
+            }
+        }
     }
 
     private func change(_ change: ClusterChange) -> LocalResponse {

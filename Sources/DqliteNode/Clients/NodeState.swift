@@ -8,6 +8,9 @@ import Synchronization
 final class NodeState: Sendable {
     /// Raises the version of the cluster, and calls the closure on any thread.
     typealias RaiseVersion = @Sendable (@escaping @Sendable (Result<Void, EngineError>) -> Void) -> Void
+    /// Describes the node's databases, and calls the closure on any thread.
+    typealias ReportCopy =
+        @Sendable (ClusterRequest, @escaping @Sendable (Result<CopyReport, EngineError>) -> Void) -> Void
 
     let id: UInt64
     /// The address at which clients and other nodes reach this node.
@@ -17,6 +20,7 @@ final class NodeState: Sendable {
     /// The receiver of streams from other nodes, or `nil` if this node rejects them.
     let peers: (any PeerReceiver)?
     let raiseVersion: RaiseVersion
+    let reportCopy: ReportCopy
     let limits: DqliteNodeConfiguration.Limits
     let timeouts: DqliteNodeConfiguration.Timeouts
     let storage: any Storage
@@ -30,7 +34,7 @@ final class NodeState: Sendable {
         id: UInt64, address: String, failureDomain: UInt64, limits: DqliteNodeConfiguration.Limits,
         timeouts: DqliteNodeConfiguration.Timeouts, storage: any Storage, cluster: any Cluster,
         peers: (any PeerReceiver)? = nil, raiseVersion: @escaping RaiseVersion = { $0(.failure(.notLeader)) },
-        metrics: NodeMetrics, logger: Logger
+        reportCopy: @escaping ReportCopy = { $1(.failure(.unknownRequest)) }, metrics: NodeMetrics, logger: Logger
     ) {
         self.id = id
         self.address = address
@@ -38,6 +42,7 @@ final class NodeState: Sendable {
         self.cluster = cluster
         self.peers = peers
         self.raiseVersion = raiseVersion
+        self.reportCopy = reportCopy
         self.limits = limits
         self.dumps = DumpPermits(count: limits.dumps)
         self.requestMemory = RequestMemory(limit: limits.requestBytes)

@@ -92,19 +92,24 @@ final class DataDirectory: Sendable {
         let descriptor = open(self.identityPath, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
-            throw DqliteNodeError(.dataDirectory, "cannot read \(self.identityPath): \(lastSystemError())")
+            throw self.cannotReadIdentity()
         }
         defer { close(descriptor) }
         var bytes = [UInt8](repeating: 0, count: 4096)
         let count = read(descriptor, &bytes, bytes.count)
-        guard count >= 0 else {
-            throw DqliteNodeError(.dataDirectory, "cannot read \(self.identityPath): \(lastSystemError())")
-        }
+        guard count >= 0 else { throw self.cannotReadIdentity() }
         bytes.removeSubrange(count...)
         if FileFormat.newer(in: bytes) != nil {
             throw .newer(.dataDirectory, "\(self.identityPath) was written by a newer version")
         }
         return bytes
+    }
+
+    /// Returns the error for the current `errno`.
+    private func cannotReadIdentity() -> DqliteNodeError {
+        let isDamage = [EACCES, EIO, EISDIR].contains(errno)
+        let problem = "\(self.identityPath) cannot be read: \(lastSystemError())"
+        return isDamage ? .damage(.dataDirectory, problem) : DqliteNodeError(.dataDirectory, problem)
     }
 
     /// Returns the identity of the node to which the directory belongs, or `nil` if the directory is new.

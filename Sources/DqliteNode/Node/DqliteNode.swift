@@ -32,6 +32,10 @@ public final class DqliteNode: Service {
     let clients = Mutex<NodeState?>(nil)
     /// The components of the running node, or `nil` if it is not running.
     let member = Mutex<Member?>(nil)
+    /// The addresses of the members, as the node knew them before it found damage.
+    let formerMembers = Mutex<[String]>([])
+    /// Outlives the member, which a repair replaces.
+    private let watchers = LeadershipWatchers()
 
     /// Creates a node without starting it.
     ///
@@ -85,18 +89,60 @@ public final class DqliteNode: Service {
                     "databases": "\(self.configuration.limits.databases)",
                 ])
         }
-        let socketAddress = try await self.resolvedAddress()
+        var place = Place(address: try await self.resolvedAddress())
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
-        let (directory, owner) = try await Self.blocking { [configuration] in
-            let directory = try DataDirectory(path: configuration.dataDirectory)
-            return (directory, try directory.identity()?.nodeID)
+        defer { self.watchers.finish() }
+        // After damage, the node starts again with an empty directory.
+        while true {
+            let directory = try await Self.blocking { try DataDirectory(path: self.configuration.dataDirectory) }
+            defer { directory.unlock() }
+            let damage: Damage?
+            do {
+                damage = try await self.serve(in: directory, at: &place, founders)
+            } catch let error as DqliteNodeError where error.damage != nil {
+                try await self.recallMembers(fromLog: directory.log)
+                let hasLeader = try await self.waitForLeader(after: error, as: place.id, founders)
+                damage = hasLeader ? error.damage.map { Damage(problem: $0) } : nil
+            }
+            guard let damage, !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
+            try await self.setAside(damage, in: directory)
         }
-        defer { directory.unlock() }
+    }
+
+    /// The address and the ID of a node, which it keeps when it starts again.
+    private struct Place {
+        var address: SocketAddress
+        var id: UInt64?
+    }
+
+    /// Returns the ID of this node.
+    private func chooseID(in directory: DataDirectory, last: UInt64?, _ founders: Founders?) async throws -> UInt64 {
+        let owner = try await Self.blocking {
+            do throws(SnapshotError) {
+                try directory.finishSettingAside()
+            } catch {
+                throw DqliteNodeError(.dataDirectory, "cannot move the damaged files", error)
+            }
+            return try directory.identity()?.nodeID ?? last ?? directory.formerID
+        }
+        if directory.isRepairing { try await self.recallMembers(fromLog: directory.damaged + "/log") }
         var chosen = self.configuration.id ?? founders?.id(of: self.configuration) ?? owner
-        if chosen == nil, founders?.discovery == nil { chosen = await self.formerID(founders) }
-        let id = chosen ?? self.configuration.defaultID
+        if chosen == nil, founders?.discovery == nil || directory.isRepairing { chosen = await self.formerID(founders) }
+        return chosen ?? self.configuration.defaultID
+    }
+
+    /// Runs a member until the service ends or the member has to stop.
+    ///
+    /// - Returns: The damage because of which the node must replace its data, or `nil` if the service has ended.
+    private func serve(in directory: DataDirectory, at place: inout Place, _ founders: Founders?) async throws
+        -> Damage?
+    {
+        let socketAddress = place.address
+        let id = try await self.chooseID(in: directory, last: place.id, founders)
         try await Self.blocking { try directory.check(belongsTo: id) }
-        let failure = Failure()
+        // Without an identity, the ID may be only a guess.
+        if (try? directory.identity()) != nil { place.id = id }
+        let ending = Ending()
         let metrics = NodeMetrics()
         let connections = Connections(limits: self.configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: self.configuration, logger: self.logger, connections: connections)
@@ -108,41 +154,51 @@ public final class DqliteNode: Service {
                 id: id, address: advertised, directory: DirectoryID(rawValue: 0),
                 needsSecret: !socketAddress.isLoopback, listChecksum: founders?.checksum ?? 0)
             node.secret = self.configuration.clusterSecret
-            let member = try await self.startMember(node, in: directory, forms: founders != nil, failure: failure)
+            let member = try await self.startMember(node, in: directory, forms: founders != nil, ending: ending)
+            place = Place(address: channel.localAddress ?? socketAddress, id: id)
             self.member.withLock { $0 = member }
             let clients = NodeState(
                 id: id, address: advertised, failureDomain: self.configuration.failureDomain,
                 limits: self.configuration.limits, timeouts: self.configuration.timeouts,
                 storage: EngineStorage(slot: member.engines), cluster: member.driver, peers: member,
                 raiseVersion: { member.raiseVersion(completion: $0) },
+                reportCopy: { member.reportCopy($0, completion: $1) },
                 metrics: metrics, logger: self.logger)
             self.clients.withLock { $0 = clients }
             listener.serve(clients, on: channel)
-            await self.serve(member, at: bound, founders, failure: failure)
+            await self.serve(member, at: bound, founders, ending: ending)
             self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
-            if failure.message == nil { await self.stepDown(member) }
+            if ending.failure == nil { await self.stepDown(member) }
             self.member.withLock { $0 = nil }
             self.clients.withLock { $0 = nil }
             await self.shutDown(channel, connections)
             await Self.end(member)
+            self.remember(member.driver.view.configuration)
+            if let damage = member.log.damage { throw DqliteNodeError(.engine, "the node has stopped", damage) }
+            if let message = ending.failure { throw DqliteNodeError(.engine, "the node has stopped: \(message)") }
+            return ending.mayReplaceData ? member.damage.damage : nil
         } catch {
             self.member.withLock { $0 = nil }
             self.clients.withLock { $0 = nil }
             try? await channel.close()
             throw error
         }
-        if let message = failure.message { throw DqliteNodeError(.engine, "the node has stopped: \(message)") }
     }
 
     /// Serves until the service shuts down, the task is canceled, or the node fails.
     private func serve(
-        _ member: Member, at bound: DqliteAddress, _ founders: Founders?, failure: Failure
+        _ member: Member, at bound: DqliteAddress, _ founders: Founders?, ending: Ending
     ) async {
         if member.wouldCreateCluster {
             self.logger.warning(
                 "If this node lost its data, it would create another cluster; start all members with --members")
         }
         await withTaskGroup { group in
+            if member.directory.isRepairing {
+                // Clients in this process can use the other nodes in the meantime.
+                self.readiness.succeed(bound)
+                group.addTask { try? await member.finishRepair() }
+            }
             group.addTask {
                 guard (try? await self.enterCluster(member, founders)) != nil else { return }
                 // If this node is the only voter, wait until it is the leader, which takes almost no time. In a larger
@@ -166,10 +222,12 @@ public final class DqliteNode: Service {
             group.addTask { try? await member.keepAddresses(seeds: seeds) }
             group.addTask { try? await member.shortenPromise() }
             group.addTask { try? await member.raiseVersionWhenDue() }
-            await Self.shutdownOrCancellation(or: failure)
+            group.addTask { try? await member.scanSlowly() }
+            group.addTask { try? await member.compareCopiesRegularly() }
+            await Self.shutdownOrCancellation(or: ending)
             group.cancelAll()
         }
-        if let message = failure.message {
+        if let message = ending.failure {
             self.logger.critical("The node has failed", metadata: ["error": "\(message)"])
         }
     }
@@ -179,9 +237,8 @@ public final class DqliteNode: Service {
     /// With this ID, a node that has lost its data returns to its cluster, even if the ID was derived from an earlier
     /// address.
     private func formerID(_ founders: Founders?) async -> UInt64? {
-        let own = (self.configuration.advertisedAddress ?? self.configuration.address).description
-        let seeds = founders?.list.map(\.address) ?? self.configuration.addressesToJoin
-        for seed in seeds where seed != own {
+        let own = self.configuration.ownAddress
+        for seed in self.otherAddresses(founders) {
             let members = (try? await Joining.members(at: seed, self.configuration)) ?? []
             if let member = members.first(where: { $0.address == own }) { return member.serverID }
         }
@@ -229,11 +286,11 @@ public final class DqliteNode: Service {
     }
 
     /// Waits until the service shuts down, the task is canceled, or the node fails.
-    private static func shutdownOrCancellation(or failure: Failure) async {
+    private static func shutdownOrCancellation(or ending: Ending) async {
         await withTaskCancellationOrGracefulShutdownHandler {
-            for await _ in failure.stream {}
+            for await _ in ending.stream {}
         } onCancelOrGracefulShutdown: {
-            failure.end()
+            ending.end()
         }
     }
 
@@ -288,7 +345,7 @@ public final class DqliteNode: Service {
     ///   - node: The identity of this node, without the ID of its data directory.
     ///   - forms: Whether the node forms a cluster with the nodes in a list.
     private func startMember(
-        _ node: Greeter.Node, in directory: DataDirectory, forms: Bool, failure: Failure
+        _ node: Greeter.Node, in directory: DataDirectory, forms: Bool, ending: Ending
     ) async throws -> Member {
         let logger = self.logger
         return try await Self.blocking { [configuration = self.configuration] in
@@ -304,12 +361,9 @@ public final class DqliteNode: Service {
                 node.directory = DirectoryID(rawValue: identity.directoryID)
                 node.version = configuration.newestVersion
                 let member = try Member(
-                    configuration: configuration, node: node, promise: promise, directory: directory, logger: logger
-                ) {
-                    failure.fail($0)
-                } report: {
-                    Self.report($0, logger, failure)
-                }
+                    configuration: configuration, node: node, promise: promise, directory: directory,
+                    watchers: self.watchers, ending: ending, logger: logger
+                ) { Self.report($0, logger, ending) }
                 do {
                     // A response to a leader contains the promise, so make it durable before the node responds.
                     try directory.setIdentity(
@@ -326,7 +380,7 @@ public final class DqliteNode: Service {
         }
     }
 
-    private static func report(_ event: EngineEvent, _ logger: Logger, _ failure: Failure) {
+    private static func report(_ event: EngineEvent, _ logger: Logger, _ ending: Ending) {
         switch event {
         case .checkpointFailed(let database, let reason):
             logger.warning(
@@ -338,8 +392,8 @@ public final class DqliteNode: Service {
             logger.error(
                 "A database file was removed; save a backup before this node stops, because it will not start again",
                 metadata: ["file.path": "\(path)"])
-        case .damaged(let database, let problem):
-            logger.error("A database is damaged", metadata: ["dqlite.database": "\(database)", "error": "\(problem)"])
+        // The member handles damage.
+        case .damaged: break
         case .snapshotClosed(let database, let pages):
             logger.warning(
                 "Closed an old read snapshot to free memory",
@@ -349,7 +403,7 @@ public final class DqliteNode: Service {
                 "Discarded writes that were not replicated",
                 metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
         case .failed(let error):
-            failure.fail(DqliteNodeError(.engine, "the storage has failed", error).message)
+            ending.fail(DqliteNodeError(.engine, "the storage has failed", error).message)
         }
     }
 
@@ -369,25 +423,6 @@ public final class DqliteNode: Service {
     ) async throws -> Result {
         try await NIOThreadPool.singleton.runIfActive(body)
     }
-}
-
-/// The reason why a node has failed, which the threads of the engine and the log report.
-private final class Failure: Sendable {
-    let stream: AsyncStream<Never>
-    private let continuation: AsyncStream<Never>.Continuation
-    private let first = Mutex<String?>(nil)
-
-    init() { (self.stream, self.continuation) = AsyncStream.makeStream() }
-
-    /// The first reason, or `nil` if the node has not failed.
-    var message: String? { self.first.withLock { $0 } }
-
-    func fail(_ message: String) {
-        self.first.withLock { $0 = $0 ?? message }
-        self.continuation.finish()
-    }
-
-    func end() { self.continuation.finish() }
 }
 
 extension DataDirectory {

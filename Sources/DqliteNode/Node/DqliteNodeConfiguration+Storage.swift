@@ -99,5 +99,8 @@ extension DqliteNodeConfiguration {
     /// The ID that dqlite gives to the node that creates a cluster.
     static let bootstrapID: UInt64 = 0x2dc1_7185_8c31_55be
 
+    /// The address under which the other members know this node.
+    var ownAddress: String { (self.advertisedAddress ?? self.address).description }
+
     var eventLoops: any EventLoopGroup { self.eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton }
 }

@@ -6,11 +6,13 @@ extension DqliteNodeError {
     /// Returns the error for a file that is damaged or missing. The data directory may contain the only copy of some
     /// data, so the advice never destroys it.
     static func damage(_ code: Code, _ problem: String) -> DqliteNodeError {
-        DqliteNodeError(
+        var error = DqliteNodeError(
             code,
-            "\(problem); delete nothing: if the other nodes of a cluster are running, move the whole data directory "
-                + "aside, and start this node with --members or --join; otherwise, see \"A file is damaged\" in "
-                + "docs/operations.md")
+            "\(problem); delete nothing: if the other nodes of a cluster are running, start this node with --members "
+                + "or --join, and it gets a fresh copy; otherwise, save what is intact with \"dqlite salvage\"; see "
+                + "docs/damage.md")
+        error.damage = problem
+        return error
     }
 
     /// Returns the error for data that a newer version has written. It must not sound like damage, because operators

@@ -30,7 +30,10 @@ final class Member: Sendable {
     private let start: Raft.Start
     let logger: Logger
     private let report: @Sendable (EngineEvent) -> Void
-    let watchers = LeadershipWatchers()
+    let watchers: LeadershipWatchers
+    let damage: DamageReport
+    /// Whether a client has asked this node to verify all its files, and is waiting for the result.
+    let readsPages = Atomic<Bool>(false)
     let snapshots: Snapshots
     let failed: @Sendable (String) -> Void
 
@@ -40,13 +43,15 @@ final class Member: Sendable {
     ///   - node: The identity of this node, and its settings for greetings.
     ///   - promise: The longest time for which the node, before this start, promised a leader not to vote for another
     ///     node.
-    ///   - failed: Called with the reason when the node has to stop.
+    ///   - ending: Learns when the member has to stop.
     ///   - report: Called with events of the engine.
     init(
         configuration: DqliteNodeConfiguration, node: Greeter.Node, promise: Duration, directory: DataDirectory,
-        logger: Logger,
-        failed: @escaping @Sendable (String) -> Void, report: @escaping @Sendable (EngineEvent) -> Void
+        watchers: LeadershipWatchers, ending: Ending, logger: Logger, report: @escaping @Sendable (EngineEvent) -> Void
     ) throws {
+        let failed: @Sendable (String) -> Void = { ending.fail($0) }
+        self.watchers = watchers
+        self.damage = DamageReport(logger: logger)
         self.id = NodeID(node.id)
         self.address = node.address
         self.configuration = configuration
@@ -54,6 +59,7 @@ final class Member: Sendable {
         self.directory = directory
         self.logger = logger
         self.report = report
+        try directory.checkLogExists()
         let log = try Log(
             directory: directory.log, archive: configuration.logArchive, configuration: configuration.log)
         self.log = log
@@ -71,7 +77,7 @@ final class Member: Sendable {
                 throw DqliteNodeError.damage(
                     .dataDirectory, "\(directory.log) is missing or empty, but \(directory.databases)/\(name) exists")
             }
-            if configuration.bootstraps(as: node.id), log.isPristine {
+            if configuration.bootstraps(as: node.id), log.isPristine, !directory.isRepairing {
                 let server = Configuration.Server(
                     id: self.id, address: node.address, role: .voter, directory: node.directory)
                 try log.bootstrap(Configuration(cluster: .new(), servers: [server], version: node.version))
@@ -91,12 +97,11 @@ final class Member: Sendable {
             let transport = PeerTransport(
                 greeter: greeter, group: PeerEventLoop.group, dial: configuration.dial ?? dialByTCP, logger: logger)
             self.transport = transport
-            let watchers = self.watchers
             let changes = ClusterLog(start.configurations.last?.configuration, logger: logger)
             let snapshots = Snapshots()
             self.snapshots = snapshots
             self.failed = failed
-            let delegate = RaftDriver.Delegate(
+            var delegate = RaftDriver.Delegate(
                 failed: failed,
                 viewChanged: { view in
                     watchers.changed(view)
@@ -104,6 +109,7 @@ final class Member: Sendable {
                 },
                 servingChanged: { watchers.changed(serving: $0) },
                 snapshotNeeded: { snapshots.needed(by: $0) }, streamDropped: { snapshots.dropped($0) })
+            delegate.mayReplaceData = { ending.replaceData() }
             self.driver = RaftDriver(
                 id: self.id,
                 settings: RaftCore.Settings(
@@ -131,11 +137,7 @@ final class Member: Sendable {
     func makeEngine(applied: LogIndex) throws -> Engine {
         var configuration = self.configuration.engine(in: self.directory.databases)
         configuration.checksumDirectory = self.directory.checksums
-        configuration.hasOtherCopies = { [id, driver, first = self.start.configurations.last?.configuration] in
-            // The driver has no view until it has started.
-            let voters = driver.view.configuration.voters
-            return (voters.isEmpty ? first?.voters ?? [] : voters).contains { $0 != id }
-        }
+        configuration.hasOtherCopies = { [weak self] in self?.hasOtherVoters ?? false }
         #if PlantedDefects
             if getenv("DQLITE_PLANTED_DEFECT").map({ String(cString: $0) }) == "skips-verification" {
                 configuration.defects = .skipsVerification
@@ -143,7 +145,11 @@ final class Member: Sendable {
         #endif
         let engine = try Engine(
             configuration: configuration, replicator: self.driver,
-            checkpoints: try self.log.checkpoints(ofFilesIn: self.directory.databases), events: self.report)
+            checkpoints: try self.log.checkpoints(ofFilesIn: self.directory.databases)
+        ) { [weak self, report] event in
+            guard case .damaged(_, let problem) = event else { return report(event) }
+            self?.found(Damage(problem: problem))
+        }
         do {
             try engine.redo(self.log, through: applied)
             // After a snapshot, the log may still lack entries that the database files contain partially. In that case,
@@ -167,12 +173,12 @@ final class Member: Sendable {
 
     /// Stops all parts. Blocks on disk I/O.
     func end() {
-        self.watchers.finish()
         self.engines.engine?.close()
         self.driver.stop()
         self.transport.stop()
         self.engines.engine = nil
         self.log.close()
+        self.watchers.changed(serving: false)
     }
 }
 
@@ -335,6 +341,14 @@ extension Member {
             try self.directory.setIdentity(
                 nodeID: self.id.rawValue, address: self.address, promise: self.configuration.promise)
         }
+    }
+
+    /// Whether another node could become the leader.
+    var hasOtherVoters: Bool {
+        // The driver has no view until it has started.
+        let voters = self.driver.view.configuration.voters
+        let first = self.start.configurations.last?.configuration.voters ?? []
+        return (voters.isEmpty ? first : voters).contains { $0 != self.id }
     }
 
     /// Whether the node is the only voter of its cluster.

@@ -59,7 +59,9 @@ struct Joining: Sendable {
 
     /// Returns whether this node is a member, or `nil` if no leader of its cluster responds.
     private func isListed(_ addresses: [String]) async -> Bool? {
-        guard let (leader, address) = try? await self.leader(of: addresses) else { return nil }
+        guard let (leader, address) = try? await Self.leader(of: addresses, self.member.configuration) else {
+            return nil
+        }
         defer { leader.close() }
         // A node with data of an earlier cluster must not join the recovered one.
         if let own = self.member.greeter.configuredCluster {
@@ -72,7 +74,7 @@ struct Joining: Sendable {
     private func join(_ seeds: Seeds, as role: Configuration.Role) async throws {
         try await DqliteNode.blocking { try self.member.directory.setJoining(true) }
         try await self.untilDone("Cannot join the cluster; retrying") {
-            let (leader, leaderAddress) = try await self.leader(of: seeds())
+            let (leader, leaderAddress) = try await Self.leader(of: seeds(), self.member.configuration)
             defer { leader.close() }
             let servers = try await Self.members(leader)
             let own = servers.first { $0.serverID == self.id }
@@ -100,7 +102,7 @@ struct Joining: Sendable {
     /// Removes this node from the cluster. Retries until it succeeds or the task is canceled.
     func leave(_ addresses: [String]) async throws {
         try await self.untilDone("Cannot leave the cluster; retrying") {
-            let (leader, _) = try await self.leader(of: addresses)
+            let (leader, _) = try await Self.leader(of: addresses, self.member.configuration)
             defer { leader.close() }
             let servers = try await Self.members(leader)
             guard servers.contains(where: { $0.serverID == self.id }) else { return }
@@ -123,6 +125,15 @@ struct Joining: Sendable {
         return try await Self.members(client)
     }
 
+    /// Returns the members of a cluster, as its leader knows them.
+    static func members(
+        ledByOneOf addresses: [String], _ configuration: DqliteNodeConfiguration
+    ) async throws -> [Server] {
+        let (leader, _) = try await Self.leader(of: addresses, configuration)
+        defer { leader.close() }
+        return try await Self.members(leader)
+    }
+
     private func untilDone(_ message: Logger.Message, _ body: () async throws -> Void) async throws {
         var pause = Self.firstPause
         var nextWarning = ContinuousClock.now + Self.patience
@@ -141,11 +152,13 @@ struct Joining: Sendable {
     }
 
     /// Asks the nodes at the given addresses for the address of the leader, and connects to the leader.
-    private func leader(of addresses: [String]) async throws -> (ControlClient, address: String) {
+    private static func leader(
+        of addresses: [String], _ configuration: DqliteNodeConfiguration
+    ) async throws -> (ControlClient, address: String) {
         var failure: any Error = JoiningError.noLeader
         for address in addresses {
             do {
-                let client = try await Self.connect(to: address, self.member.configuration)
+                let client = try await Self.connect(to: address, configuration)
                 let leader: ServerResponse
                 do {
                     leader = try await client.call(LeaderRequest(), timeout: .seconds(1))
@@ -156,7 +169,7 @@ struct Joining: Sendable {
                 if leader.address == address { return (client, address) }
                 client.close()
                 if leader.address.isEmpty { continue }
-                return (try await Self.connect(to: leader.address, self.member.configuration), leader.address)
+                return (try await Self.connect(to: leader.address, configuration), leader.address)
             } catch {
                 failure = JoiningError.unreachable(address, reason: "\(error)")
             }

@@ -1,0 +1,83 @@
+import DqliteProtocol
+import DqliteRaft
+import NIOPosix
+
+/// The result of verifying and comparing all copies of a running cluster.
+package struct ClusterVerification: Sendable {
+    /// One line for each problem.
+    package private(set) var problems: [String] = []
+    /// A sentence about the compared copies.
+    package private(set) var summary = ""
+
+    private let client = CopyClient(dial: dialByTCP, eventLoops: MultiThreadedEventLoopGroup.singleton)
+
+    /// Lets all members read their files, and compares their digests. No leader is needed.
+    ///
+    /// - Throws: ``DqliteNodeError`` if no node at these addresses knows a cluster.
+    package init(members seeds: [String]) async throws {
+        let answers = await self.client.ask(seeds)
+        let known = answers.values.compactMap { try? $0.get() }.filter { !$0.servers.isEmpty }
+        guard let newest = known.max(by: { $0.copies.first?.index ?? 0 < $1.copies.first?.index ?? 0 }) else {
+            let reasons = seeds.map { seed in
+                if case .failure(let error) = answers[seed] { "\(seed): \(error)" } else { "\(seed) has no cluster" }
+            }
+            throw DqliteNodeError(.cluster, "cannot reach the cluster: \(reasons.joined(separator: "; "))")
+        }
+        // Prefer an address that is known to work, as with port forwarding.
+        var servers = newest.servers.filter { $0.role != .spare }
+        for (seed, answer) in answers {
+            guard let copy = try? answer.get().copies.first, copy.clusterNumber == newest.copies.first?.clusterNumber,
+                let position = servers.firstIndex(where: { $0.serverID == copy.serverID })
+            else { continue }
+            servers[position].address = seed
+        }
+        let voters = servers.filter { $0.role == .voter }.map(\.serverID)
+        let cluster = newest.copies.first?.clusterNumber
+        _ = await self.reports(of: &servers, in: cluster, readsPages: true)
+
+        // A busy node remembers its digests only for a moment, and another one may lag.
+        var (reports, index) = ([CopyReport](), UInt64(0))
+        for _ in 0..<5 where index == 0 || reports.contains(where: { $0.index != index }) {
+            index = await self.reports(of: &servers, in: cluster).map(\.index).max() ?? 0
+            reports = await self.reports(of: &servers, in: cluster, at: index)
+        }
+        for server in servers
+        where !reports.contains(where: { $0.serverID == server.serverID && $0.index == index && index > 0 }) {
+            self.report(server, "cannot be compared, because it lags behind the others")
+        }
+        for difference in CopyComparison(reports, at: index, voters: voters).differences {
+            let name = difference.database.name.debugDescription
+            self.problems.append("the copies of \(name) differ; these agree: \(difference.description)")
+        }
+        let count = reports.first?.databases.count ?? 0
+        self.summary =
+            "\(count) \(count == 1 ? "database is" : "databases are") intact and equal on \(reports.count) "
+            + "\(reports.count == 1 ? "node" : "nodes"), at entry \(index)."
+    }
+
+    /// Asks the servers for reports. Records the problems of those that give none or are damaged, and removes them.
+    private mutating func reports(
+        of servers: inout [Server], in cluster: UInt64?, at index: UInt64 = 0, readsPages: Bool = false
+    ) async -> [CopyReport] {
+        let answers = await self.client.ask(servers.map(\.address), at: index, readsPages: readsPages)
+        var reports: [CopyReport] = []
+        servers.removeAll { server in
+            let problems: [String]
+            switch answers[server.address]?.map(\.copies.first) {
+            case .failure(let error): problems = ["does not respond: \(error)"]
+            case .success(let copy?) where copy.serverID == server.serverID && copy.clusterNumber == cluster:
+                problems = copy.databases.map(\.damage).filter { !$0.isEmpty }.sorted().map { "reports that \($0)" }
+                if problems.isEmpty { reports.append(copy) }
+            case .success(.some): problems = ["has no data of this cluster"]
+            case .success(nil), nil: problems = ["runs a program that cannot verify its files; upgrade it"]
+            }
+            for problem in problems { self.report(server, problem) }
+            return !problems.isEmpty
+        }
+        return reports
+    }
+
+    private mutating func report(_ server: Server, _ problem: String) {
+        self.problems.append("node \(server.serverID) at \(server.address) \(problem)")
+    }
+}

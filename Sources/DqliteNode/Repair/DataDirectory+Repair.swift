@@ -1,0 +1,82 @@
+import DqliteProtocol
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+/// Empties the directory for a fresh copy, and keeps the old files until the node has received it (rule 45).
+extension DataDirectory {
+    /// The path of the old files while they are being moved. A start finishes the move.
+    private var moving: String { self.path + "/damaged-moving" }
+    /// The path of the old files until the repair is finished.
+    var damaged: String { self.path + "/damaged" }
+    /// An empty file among the old ones, which says that they must be kept after the repair.
+    private static let keep = "/keep"
+
+    /// Whether the node has set its old files aside, and has not caught up yet.
+    var isRepairing: Bool { access(self.damaged, F_OK) == 0 }
+
+    /// The ID that the node had before it set its files aside, or `nil` if it is not known.
+    var formerID: UInt64? { try? DataDirectory(reading: self.damaged).identity()?.nodeID }
+
+    /// Moves the identity and all data into ``damaged``. Blocks on disk I/O.
+    func setAside(_ damage: Damage) throws(SnapshotError) {
+        // Even the data directory may have been removed.
+        for path in [self.path, self.moving] where try !SnapshotFiles.exists(path) {
+            try SnapshotFiles.makeDirectory(path)
+        }
+        if damage.isDifference {
+            close(try SnapshotFiles.create(self.moving + Self.keep))
+            try SnapshotFiles.syncDirectory(self.moving)
+        }
+        try SnapshotFiles.syncDirectory(self.path)
+        try self.finishSettingAside()
+    }
+
+    /// Finishes ``setAside(_:)`` if a crash has interrupted it. Blocks on disk I/O.
+    func finishSettingAside() throws(SnapshotError) {
+        guard try SnapshotFiles.exists(self.moving) else { return }
+        for name in ["/identity", "/log", "/databases", "/checksums", "/installing"] {
+            let path = self.path + name
+            guard try SnapshotFiles.exists(path) else { continue }
+            // Moving a directory requires permission to change it.
+            if access(path, R_OK | W_OK) != 0 { chmod(path, 0o700) }
+            try SnapshotFiles.rename(path, to: self.moving + name)
+        }
+        try SnapshotFiles.syncDirectory(self.moving)
+        try SnapshotFiles.syncDirectory(self.path)
+        // If the fresh copy is damaged too, the first files still matter most.
+        let target = self.isRepairing ? self.damaged + "/again" : self.damaged
+        try SnapshotFiles.removeTree(target)
+        try SnapshotFiles.rename(self.moving, to: target)
+        try SnapshotFiles.syncDirectory(self.path)
+    }
+
+    /// Removes the old files, unless they must be kept. Blocks on disk I/O.
+    ///
+    /// - Returns: The path of the files, or `nil` if they were removed.
+    func finishRepair() throws(SnapshotError) -> String? {
+        let isKept = try SnapshotFiles.exists(self.damaged + Self.keep)
+        let kept = isKept ? (1...).lazy.map { "\(self.path)/differing-\($0)" }.first { access($0, F_OK) != 0 } : nil
+        if let kept {
+            try SnapshotFiles.rename(self.damaged, to: kept)
+        } else {
+            try SnapshotFiles.removeTree(self.damaged)
+        }
+        try SnapshotFiles.syncDirectory(self.path)
+        return kept
+    }
+
+    /// Throws if the node has run before, but its log is gone. It must not vote with the same directory ID again.
+    func checkLogExists() throws(DqliteNodeError) {
+        // A node saves its promise only after it has created the log.
+        guard let identity = try self.identity(), identity.promise > 0,
+            (try? !SnapshotFiles.exists(self.log) || SnapshotFiles.textNames(in: self.log).isEmpty) == true
+        else { return }
+        throw .damage(.dataDirectory, "\(self.log) is missing or empty, although this node has run before")
+    }
+}

@@ -1,0 +1,110 @@
+import DqliteEngine
+import DqliteLog
+package import DqliteMembership
+import DqliteProtocol
+import DqliteRaft
+import Logging
+import ServiceLifecycle
+import Synchronization
+
+/// Replaces the data of a damaged node with a fresh copy (rule 45).
+extension DqliteNode {
+    /// The addresses of the members that this node knew before it set its files aside.
+    package var formerAddresses: [DqliteAddress] { self.formerMembers.withLock { $0 }.compactMap(DqliteAddress.init) }
+
+    /// Reads the members from what is left of a log, unless they are known.
+    func recallMembers(fromLog path: String) async throws {
+        guard self.formerMembers.withLock({ $0.isEmpty }) else { return }
+        let stored = try await Self.blocking { Log.readableConfigurations(ofDirectory: path) }
+        if let configuration = try? stored.last?.decoded() { self.remember(configuration) }
+    }
+
+    func remember(_ configuration: Configuration) {
+        let servers = configuration.servers
+        // The address of a single node can change at each start.
+        if servers.count > 1 { self.formerMembers.withLock { $0 = servers.map(\.address) } }
+    }
+
+    /// The addresses at which this node can ask for its cluster.
+    func otherAddresses(_ founders: Founders?) -> [String] {
+        let configured = founders?.list.map(\.address) ?? self.configuration.addressesToJoin
+        let all = Set(configured + self.formerMembers.withLock { $0 })
+        return all.subtracting([self.configuration.ownAddress]).sorted()
+    }
+
+    /// Waits until the other members have a leader, because this node cannot use its log or its identity. A leader has
+    /// every committed entry, so the cluster then does not need these files.
+    ///
+    /// - Returns: `false` if the service has ended in the meantime.
+    /// - Throws: `error` if the node knows no other members.
+    func waitForLeader(after error: DqliteNodeError, as id: UInt64?, _ founders: Founders?) async throws -> Bool {
+        guard let problem = error.damage, founders?.discovery != nil || !self.otherAddresses(founders).isEmpty else {
+            throw error
+        }
+        let hasLeader: Void? = try? await cancelWhenGracefulShutdown {
+            var reminder = ContinuousClock.now
+            while true {
+                if ContinuousClock.now >= reminder {
+                    self.logger.log(Damage(problem: problem))
+                    reminder = .now + .seconds(60)
+                }
+                let addresses = self.otherAddresses(await founders?.refreshed())
+                let members = try? await Joining.members(ledByOneOf: addresses, self.configuration)
+                // Another cluster may be running at these addresses.
+                if members?.contains(where: { $0.serverID == id || $0.address == self.configuration.ownAddress })
+                    == true
+                {
+                    return
+                }
+                try await Task.sleep(for: .milliseconds(250))
+            }
+        }
+        return hasLeader != nil
+    }
+
+    /// Moves the data aside, so that the node starts empty.
+    func setAside(_ damage: Damage, in directory: DataDirectory) async throws {
+        do {
+            try await Self.blocking { try directory.setAside(damage) }
+        } catch {
+            throw DqliteNodeError.damage(.dataDirectory, "\(damage.problem), and the repair has failed: \(error)")
+        }
+        self.logger.warning(
+            "Moved this node's data aside; receiving a fresh copy", metadata: ["file.path": "\(directory.damaged)"])
+    }
+}
+
+extension Member {
+    /// Waits until this node has a complete, intact copy and its role again, and then removes its old files.
+    func finishRepair() async throws {
+        while await !self.hasCaughtUp { try await Task.sleep(for: .milliseconds(200)) }
+        do {
+            guard let kept = try await DqliteNode.blocking({ try self.directory.finishRepair() }) else {
+                return self.logger.notice("This node is repaired, and has removed its damaged files")
+            }
+            self.logger.warning(
+                "This node has the same data as the others; compare it with the old copy, which it has kept",
+                metadata: ["file.path": "\(kept)"])
+        } catch let error as SnapshotError {
+            self.logger.warning("Cannot remove the damaged files", metadata: ["error": "\(error)"])
+        }
+    }
+
+    private var hasCaughtUp: Bool {
+        get async {
+            guard self.isMember, await self.isCurrent else { return false }
+            let isRecovered = self.engines.engine?.digests(at: self.driver.applier.applied) != nil
+            return isRecovered && self.damage.damage == nil && self.isMember
+                && self.driver.view.configuration[self.id]?.awaitsVote == false
+        }
+    }
+
+    /// Whether this node has applied everything that is committed. Returns `false` if the task is canceled.
+    private var isCurrent: Bool {
+        get async {
+            let (results, continuation) = AsyncStream.makeStream(of: Bool.self)
+            self.driver.confirmFreshness(within: .zero) { continuation.yield((try? $0.get()) != nil) }
+            return await results.first { _ in true } ?? false
+        }
+    }
+}

@@ -1,0 +1,94 @@
+import DqliteEngine
+import DqliteProtocol
+import DqliteRaft
+import Logging
+import NIOCore
+import Synchronization
+
+/// Describes this node's databases to others, and compares them with those of the other members (rule 45).
+extension Member {
+    /// Responds to a request for a report. `completion` is called on any thread.
+    func reportCopy(
+        _ request: ClusterRequest, completion: @escaping @Sendable (Result<CopyReport, EngineError>) -> Void
+    ) {
+        if request.readsPages, self.readsPages.exchange(true, ordering: .acquiring) {
+            return completion(.failure(.busy("the node is already verifying its files; try again later")))
+        }
+        Task {
+            if request.readsPages {
+                try? await self.scan(pause: .zero)
+                self.readsPages.store(false, ordering: .releasing)
+            }
+            let (index, end) = (LogIndex(request.copyIndex), ContinuousClock.now + .seconds(2))
+            while self.driver.applier.applied < index, ContinuousClock.now < end {
+                try? await Task.sleep(for: .milliseconds(5))
+            }
+            completion(.success(self.copy(at: index == .zero ? self.driver.applier.applied : index)))
+        }
+    }
+
+    private func copy(at index: LogIndex) -> CopyReport {
+        let engine = self.engines.engine
+        let digests = index <= self.driver.applier.applied ? engine?.digests(at: index) : nil
+        var problems = engine?.damage ?? [:]
+        // The log and the identity belong to no database.
+        if problems.isEmpty, let damage = self.damage.damage { problems[DatabaseKey("")] = damage.problem }
+        return CopyReport(
+            serverID: self.id.rawValue, clusterNumber: self.greeter.cluster?.number ?? 0,
+            index: digests == nil ? 0 : index.rawValue,
+            databases: (digests ?? [:]).map { DatabaseDigest(name: $0.name, digest: $1) }
+                + problems.map { DatabaseDigest(name: $0.name, damage: $1) })
+    }
+
+    /// Compares the copies once a minute, or every 5 seconds while that is not conclusive. Runs until the task is
+    /// canceled.
+    func compareCopiesRegularly() async throws {
+        var suspected: [CopyComparison.Difference] = []
+        var reminder = ContinuousClock.now
+        var pause = Duration.seconds(1)
+        while true {
+            try await Task.sleep(for: pause)
+            let (differences, isComplete) = await self.compareCopies()
+            // Believe only what two comparisons show, because the members can change during one.
+            let confirmed = differences.filter(suspected.contains)
+            pause = .seconds(confirmed.count < differences.count ? 1 : isComplete && differences.isEmpty ? 60 : 5)
+            suspected = differences
+            let isDue = ContinuousClock.now >= reminder
+            if isDue, !confirmed.isEmpty { reminder = .now + .seconds(60) }
+            for difference in confirmed { self.handle(difference, logs: isDue) }
+        }
+    }
+
+    private func compareCopies() async -> (differences: [CopyComparison.Difference], isComplete: Bool) {
+        let configuration = self.driver.view.configuration
+        let others = configuration.servers.filter { $0.id != self.id && $0.role != .spare }
+        guard self.isMember, !others.isEmpty else { return ([], false) }
+        let own = self.copy(at: self.driver.applier.applied)
+        guard own.index != 0 else { return ([], false) }
+        let addresses = others.map { self.transport.address(of: $0.id) ?? $0.address }
+        let client = CopyClient(dial: self.configuration.dial ?? dialByTCP, eventLoops: self.configuration.eventLoops)
+        let responses = await client.ask(addresses, at: own.index)
+        let reports = zip(others, addresses).compactMap { server, address in
+            (try? responses[address]?.get())?.copies.first {
+                $0.serverID == server.id.rawValue && $0.clusterNumber == own.clusterNumber && $0.index == own.index
+            }
+        }
+        let comparison = CopyComparison(reports + [own], at: own.index, voters: configuration.voters.map(\.rawValue))
+        return (comparison.differences, reports.count == others.count)
+    }
+
+    private func handle(_ difference: CopyComparison.Difference, logs: Bool) {
+        guard difference.majority?.contains(self.id.rawValue) == false,
+            difference.groups.contains(where: { $0.contains(self.id.rawValue) })
+        else {
+            guard logs else { return }
+            return self.logger.error(
+                "One copy of a database differs from another; run \"dqlite verify\", and see docs/damage.md",
+                metadata: ["dqlite.database": "\(difference.database)", "dqlite.groups": "\(difference.description)"])
+        }
+        let problem =
+            "the file \(self.directory.databases)/\(difference.database) differs from the copies of most voters"
+        self.damage.add(Damage(problem: problem, isDifference: true))
+        self.engines.engine?.reject(difference.database, because: problem)
+    }
+}
