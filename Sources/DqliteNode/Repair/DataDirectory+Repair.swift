@@ -60,10 +60,12 @@ extension DataDirectory {
     ///
     /// - Returns: The path of the files, or `nil` if they were removed.
     func finishRepair() throws(SnapshotError) -> String? {
-        let isKept = try SnapshotFiles.exists(self.damaged + Self.keep)
-        let kept = isKept ? (1...).lazy.map { "\(self.path)/differing-\($0)" }.first { access($0, F_OK) != 0 } : nil
-        if let kept {
-            try SnapshotFiles.rename(self.damaged, to: kept)
+        var kept: String?
+        if try SnapshotFiles.exists(self.damaged + Self.keep) {
+            var number = 1
+            while try SnapshotFiles.exists("\(self.path)/differing-\(number)") { number += 1 }
+            kept = "\(self.path)/differing-\(number)"
+            try SnapshotFiles.rename(self.damaged, to: "\(self.path)/differing-\(number)")
         } else {
             try SnapshotFiles.removeTree(self.damaged)
         }
