@@ -1,4 +1,4 @@
-/// The information in a message about the data of its sender and of other members.
+/// The information in a message about the data of its sender and of other members (rules 46 and 47).
 /// Older nodes send no report, and ignore those of other nodes.
 public struct DataReport: Hashable, Sendable {
     /// A leader's decision about a follower whose databases are damaged.

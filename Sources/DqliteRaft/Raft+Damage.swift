@@ -1,4 +1,4 @@
-/// Nodes whose databases are damaged, but whose log is intact.
+/// Nodes whose databases are damaged, but whose log is intact (rule 46).
 ///
 /// The log of such a node may contain the only other copy of a committed entry. The node therefore keeps storing
 /// entries and voting until a healthy leader has committed the removal of its vote.

@@ -51,7 +51,7 @@ extension Raft {
         }
     }
 
-    /// Removes the vote of a damaged member. Returns `false` if there is none, or if the cluster needs it.
+    /// Removes the vote of a damaged member (rule 46). Returns `false` if there is none, or if the cluster needs it.
     private mutating func removeDamagedVote() -> Bool {
         guard !self.isDamaged, let peers = self.leadership?.peers else { return false }
         for peer in peers where self.configuration.isVoter(peer.id) {

@@ -36,7 +36,7 @@ extension Raft {
         if !isLeader, self.leader != nil { return "a candidate has no leader" }
         if self.role != .preCandidate, self.hardState.vote != self.id { return "a candidate votes for itself" }
         if self.storageHasFailed { return "a node with failed storage is a follower (rule 32)" }
-        if self.isRestored { return "a node that has lost data is a follower" }
+        if self.isRestored { return "a node that has lost data is a follower (rule 47)" }
         if self.installing != nil { return "a node that installs a snapshot is a follower" }
         return nil
     }

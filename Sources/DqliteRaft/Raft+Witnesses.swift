@@ -1,4 +1,4 @@
-/// Directories that were restored from an old copy, or have lost their newest entries.
+/// Directories that were restored from an old copy, or have lost their newest entries (rule 47).
 ///
 /// Such a node looks like a slow one, so only a witness can expose it. Each message therefore contains the latest known
 /// states of all directories. The receiver compares its own state with them. A witness could not do this comparison

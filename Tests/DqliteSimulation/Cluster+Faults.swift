@@ -14,6 +14,7 @@ extension Cluster {
         }
         self.repeats(plan.storage.failureInterval) { $0.breakDisk() }
         self.repeats(plan.storage.fullInterval) { $0.fillDisk() }
+        self.repeats(plan.storage.damageInterval) { $0.damageFile() }
         self.repeats(plan.crashes.interval) { $0.crashSome() }
         self.repeats(plan.crashes.pauseInterval) { $0.pauseOne() }
         self.repeats(plan.crashes.lostDiskInterval) { $0.loseDisks() }
@@ -68,7 +69,7 @@ extension Cluster {
     }
 
     /// Returns the machine for the next fault. It is often the leader's, because such faults reveal the most defects.
-    private func victim() -> Host {
+    func victim() -> Host {
         guard let leader = self.leader else { return self.random.pick(self.hosts) }
         if self.plan.crashes.leaderCrashes == 0 {
             let others = self.hosts.filter { $0 !== leader }
@@ -86,58 +87,10 @@ extension Cluster {
         }
     }
 
-    /// Replaces the disks of a random voter. Does nothing until all members are voters that have caught up, because the
-    /// cluster cannot survive the loss of a majority.
+    /// Replaces the disks of a random voter, unless the cluster could not survive that.
     private func loseDisks() {
-        guard let leader = self.leader?.node else { return }
-        let (raft, servers) = (leader.core.raft, leader.core.raft.configuration.servers)
-        let isComplete = servers.allSatisfy { server in
-            let host = self.hosts[Int(server.id.rawValue) - 1]
-            return server.role == .voter && server.directory == host.identity && server.address == host.address
-                && host.isIntact
-        }
-        let haveCaughtUp = raft.peers.allSatisfy { peer in
-            peer.match > .zero && peer.match.rawValue + 50 >= raft.commitIndex.rawValue
-        }
-        guard isComplete, haveCaughtUp, servers.count >= 3, raft.configurationIndex <= raft.commitIndex else { return }
-        let host = self.hosts[Int(self.random.pick(servers).id.rawValue) - 1]
-        self.crash(host, power: true) { self.replaceDisks(of: host) }
-    }
-
-    /// Restores a copy of a voter's disks that is up to three seconds old. The voter may then lack entries and votes
-    /// that it has promised to keep.
-    ///
-    /// Does nothing unless all other voters follow the same leader and have everything that this voter has. Otherwise,
-    /// the cluster could lose data before a running member notices that the copy is old.
-    private func restoreDisks() {
         let host = self.random.pick(self.hosts)
-        guard let configuration = self.settledConfiguration(besides: host) else { return }
-        let copies = host.disks.map(\.files)
-        self.after(.milliseconds(100)...(.seconds(3))) { [unowned self] in
-            guard self.injectsFaults, self.settledConfiguration(besides: host) == configuration else { return }
-            self.crash(host, power: true) {
-                self.trace(host.id, "gets an old copy of its disks")
-                self.checks.count("restored disks")
-                host.restore(copies)
-            }
-        }
-    }
-
-    /// Returns the index of the cluster's configuration if it is committed, `host` is one of at least three members,
-    /// all members are voters that follow one leader, and the other members have every entry in the log of `host`.
-    /// Otherwise, returns `nil`.
-    private func settledConfiguration(besides host: Host) -> LogIndex? {
-        guard let last = host.node?.core.raft.lastIndex, let leader = self.leader?.node?.core.raft,
-            leader.configurationIndex <= leader.commitIndex, leader.configuration.servers.count >= 3
-        else { return nil }
-        for server in leader.configuration.servers {
-            let other = self.hosts[Int(server.id.rawValue) - 1]
-            guard server.role == .voter, server.directory == other.identity, other.isIntact,
-                let raft = other.node?.core.raft, raft.term == leader.term, raft.leader == leader.id,
-                other === host || raft.durableIndex >= last
-            else { return nil }
-        }
-        return leader.configuration[host.id] == nil ? nil : leader.configurationIndex
+        if self.maySpoil(host) { self.crash(host, power: true) { self.replaceDisks(of: host) } }
     }
 
     private func pauseOne() {

@@ -239,6 +239,9 @@ final class Cluster: @unchecked Sendable {
             if host.disks.contains(where: \.isCrashed) {
                 self.checks.count("crashes during startup")
                 self.restart(host, power: true)
+            } else if host.isDamaged, case LogError.damaged = error {
+                self.replaceDamagedLog(of: host)
+                self.restart(host, power: false)
             } else if case LogError.noSpace = error {
                 self.restart(host, power: false)
             } else {
@@ -265,6 +268,7 @@ final class Cluster: @unchecked Sendable {
         }
         changeDisks()
         self.restart(host, power: power)
+        self.watchWitnesses()
     }
 
     func replaceDisks(of host: Host) {
@@ -296,7 +300,8 @@ final class Cluster: @unchecked Sendable {
     /// all members must still have the addresses in it. Otherwise, the nodes might never find each other again.
     private func mayMove(_ host: Host) -> Bool {
         guard let raft = self.leader?.node?.core.raft, raft.configurationIndex <= raft.commitIndex else { return false }
-        return host.durableIndex >= raft.configurationIndex
+        // A node with empty disks knows no addresses.
+        return host.promisedLog.lastIndex >= raft.configurationIndex && self.hosts.allSatisfy(\.isIntact)
             && raft.configuration.servers.allSatisfy { self.hosts[Int($0.id.rawValue) - 1].address == $0.address }
     }
 
@@ -336,6 +341,7 @@ extension Node {
         return "\(raft.role) in term \(raft.term), leader \(raft.leader.map(\.description) ?? "unknown"), log "
             + "\(self.storage.firstIndex)…\(raft.lastIndex), durable \(raft.durableIndex), "
             + "committed \(raft.commitIndex), applied \(self.database.applied)"
+            + (raft.isDamaged ? " (damaged)" : "") + (raft.isRestored ? " (restored)" : "")
             + (self.database.isOpen ? "" : " (not readable yet)")
             + ", checkpoint done \(checkpoint.done), intent \(checkpoint.intent), members [\(members)]"
             + (followers.isEmpty ? "" : ", followers [\(followers.joined(separator: ", "))]")

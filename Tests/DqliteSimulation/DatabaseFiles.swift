@@ -9,10 +9,14 @@ struct DatabaseFiles {
         var metadata: SnapshotMetadata
         /// The leader's newest checkpoint intent after the last read of its file.
         var intent: LogIndex
+        /// The digest of the database after the entry at `intent`, or zero if it is not known.
+        var digest: UInt64
 
         /// The checkpoint progress of the database after its installation.
         var checkpoint: CheckpointProgress {
-            CheckpointProgress(intent: max(self.intent, self.metadata.index), done: self.metadata.index)
+            CheckpointProgress(
+                intent: max(self.intent, self.metadata.index), done: self.metadata.index, needsFile: self.digest != 0,
+                digest: self.digest)
         }
     }
 
@@ -89,7 +93,7 @@ struct DatabaseFiles {
         var words = [
             snapshot.metadata.index.rawValue, snapshot.metadata.term.rawValue,
             snapshot.metadata.configurationIndex.rawValue,
-            snapshot.intent.rawValue,
+            snapshot.intent.rawValue, snapshot.digest,
         ]
         let configuration = snapshot.metadata.configuration.encoded()
         words.append(UInt64(configuration.count))
@@ -99,13 +103,13 @@ struct DatabaseFiles {
     /// Returns the recorded snapshot, or `nil` if there is none.
     func recordedSnapshot() throws(LogFileError) -> Snapshot? {
         guard let bytes = try self.content(of: Self.snapshotRecord) else { return nil }
-        let configuration = try? Configuration(decoding: bytes[40...])
+        let configuration = try? Configuration(decoding: bytes[48...])
         guard let configuration else { preconditionFailure("the recorded configuration is invalid") }
         return Snapshot(
             metadata: SnapshotMetadata(
                 index: LogIndex(Self.word(bytes, 0)), term: Term(Self.word(bytes, 1)), configuration: configuration,
                 configurationIndex: LogIndex(Self.word(bytes, 2))),
-            intent: LogIndex(Self.word(bytes, 3)))
+            intent: LogIndex(Self.word(bytes, 3)), digest: Self.word(bytes, 4))
     }
 
     /// Replaces the database with the received file, unless that has already happened.

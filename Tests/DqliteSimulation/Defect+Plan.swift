@@ -18,7 +18,9 @@ extension Defect {
         case .forgetsPromises: Self.changingTimeouts
         case .checkpointBeyondDurable: Self.slowDisks
         case .snapshotWithoutRecord: Self.slowSnapshots
+        case .releasesTooMuch: Self.slowCheckpoints
         case .keepsIdentity: Self.lostDisks
+        case .skipsVerification: Self.damagedDatabases
         case .hasNoSecret: Self.attacks
         case .trustsSnapshots: Self.lostAcknowledgments
         case .snapshotWithoutIntent, .opensBeforeIntent, .pagesBeforeIntent: Self.snapshots
@@ -222,6 +224,32 @@ extension Defect {
         plan.crashes.downtime = .milliseconds(5)...(.milliseconds(300))
         plan.network.partitionInterval = .milliseconds(400)
         plan.network.partitions = [.leader, .pair, .halves, .none]
+        return plan
+    }
+
+    /// Database files are damaged often, and the engine reads them.
+    private static var damagedDatabases: Plan {
+        var plan = Self.quick
+        plan.duration = .seconds(10)
+        plan.thinkTime = .milliseconds(20)...(.milliseconds(100))
+        plan.requestTimeout = .seconds(1)...(.seconds(1))
+        plan.storage.damageInterval = .milliseconds(200)
+        plan.storage.logDamage = 0
+        plan.checkpointInterval = .milliseconds(100)
+        plan.crashes.downtime = .milliseconds(5)...(.milliseconds(100))
+        plan.readsFiles = true
+        return plan
+    }
+
+    /// Like ``snapshots``, but the log grows by whole segments during a checkpoint.
+    private static var slowCheckpoints: Plan {
+        var plan = Self.snapshots
+        plan.log.segmentSize = 4 << 10
+        plan.checkpointInterval = .milliseconds(300)
+        plan.storage.step = .milliseconds(2)...(.milliseconds(10))
+        plan.requestTimeout = .milliseconds(300)...(.milliseconds(600))
+        plan.crashes.interval = .milliseconds(700)
+        plan.crashes.downtime = .milliseconds(5)...(.milliseconds(100))
         return plan
     }
 

@@ -43,14 +43,16 @@ package enum Defect: String, CaseIterable, Sendable {
     case snapshotWithoutRecord
     /// Statements that need the session's own connection run on another one if they change nothing (rule 11).
     case trustsReadOnly
+    /// The engine trusts its files, without comparing checksums and digests (rule 44).
+    case skipsVerification
 
     /// Defects that the model of the engine can have.
-    package static let ofModels = Self.allCases.filter { $0 != .trustsReadOnly }
+    package static let ofModels = Self.allCases.filter { $0 != .trustsReadOnly && $0 != .skipsVerification }
 
     /// Defects that the simulator also finds quickly if the nodes run the real engine.
     package static let ofDatabases: [Defect] = [
         .respondsBeforeCommit, .overlayBeforeOwnEntry, .opensBeforeIntent, .doneBeforeSync, .releasesTooMuch,
-        .snapshotWithoutIntent, .snapshotWithoutRecord, .trustsReadOnly,
+        .snapshotWithoutIntent, .snapshotWithoutRecord, .trustsReadOnly, .skipsVerification,
     ]
 }
 
@@ -62,6 +64,7 @@ package enum Defect: String, CaseIterable, Sendable {
             case .overlayOutlivesTerm: .ignoresTerm
             case .respondsBeforeCommit: .respondsBeforeCommit
             case .trustsReadOnly: .trustsReadOnly
+            case .skipsVerification: .skipsVerification
             default: []
             }
         }

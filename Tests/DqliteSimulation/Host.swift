@@ -21,11 +21,16 @@ final class Host {
     private(set) var identity: DirectoryID
     /// The address at which other nodes reach this machine.
     private(set) var address: String
-    /// The index of the last entry that was durable when the last process ended.
-    private(set) var durableIndex = LogIndex.zero
-    /// The index of the last entry that was durable before an old copy of the disks was restored, or zero if no copy
-    /// was restored.
-    private var lastLostIndex = LogIndex.zero
+    /// The state of the log when the last process ended, or before the disks lost data.
+    private(set) var promisedLog = PromisedLog()
+    /// Whether files on the disks were damaged, so that the node may raise an alarm.
+    var isDamaged = false
+    var hasDamagedModel = false
+    var hasUnreadableDatabase = false
+    /// Whether the disks have ever lost entries or votes under their current identity.
+    private(set) var hasLostData = false
+    /// Whether the disks have lost data without getting a new identity, and the node has not caught up yet.
+    var reliesOnWitnesses = false
     /// Whether the machine is running, even if the node's process is not.
     var hasPower = true
     /// The longest election timeout with which a process has run on this machine.
@@ -44,25 +49,34 @@ final class Host {
     var id: NodeID { NodeID(UInt64(self.index) + 1) }
     var disks: [SimulatedDisk] { [self.logDisk, self.files.disk] }
     var isPaused: Bool { self.deferred != nil }
-    /// Whether the node is running and has all entries that it had before an old copy of the disks was restored.
-    var isIntact: Bool { self.node.map { $0.core.raft.durableIndex >= self.lastLostIndex } ?? false }
+    var isIntact: Bool { !self.isDamaged && !self.reliesOnWitnesses && self.node?.core.raft.isRestored != true }
 
     /// Replaces the disks with empty ones.
     func replaceDisks(identity: DirectoryID, plan: Plan) {
         for disk in self.disks { disk.files = [:] }
         if !plan.usesEngine { self.files.begin(plan.shape) }
-        self.identity = identity
+        self.renew(identity)
+        self.directory.removeFiles()
         self.snapshotThrough = .zero
         self.promise = .zero
-        self.durableIndex = .zero
-        self.lastLostIndex = .zero
+        self.promisedLog = PromisedLog()
+        (self.isDamaged, self.hasDamagedModel, self.hasUnreadableDatabase) = (false, false, false)
     }
+
+    /// Gives the disks a new identity, whose vote does not count until the node has caught up.
+    func renew(_ identity: DirectoryID) {
+        self.identity = identity
+        (self.hasLostData, self.reliesOnWitnesses) = (false, false)
+    }
+
+    /// Records that the disks lack entries or votes that the node has promised to keep.
+    func lostData() { (self.hasLostData, self.reliesOnWitnesses) = (true, true) }
 
     /// Restores earlier contents of the disks.
     func restore(_ copies: [[String: [UInt8]]]) {
-        self.lastLostIndex = max(self.lastLostIndex, self.durableIndex)
         for (disk, copy) in zip(self.disks, copies) { disk.files = copy }
-        self.durableIndex = .zero
+        self.promisedLog.checkpoint = CheckpointProgress()
+        self.lostData()
     }
 
     /// Gives the machine a new address.
@@ -97,7 +111,11 @@ final class Host {
 
     /// Ends the process.
     func end() {
-        if let node = self.node { self.durableIndex = node.storage.log.durableIndex }
+        if let node = self.node {
+            let lost = self.reliesOnWitnesses ? self.promisedLog.lastIndex : .zero
+            self.promisedLog = PromisedLog(node.storage.log)
+            self.promisedLog.lastIndex = max(self.promisedLog.lastIndex, lost)
+        }
         self.node?.end()
         self.node = nil
         self.deferred = nil

@@ -50,7 +50,7 @@ enum SnapshotMessage {
     case offer(Offer)
     case accepted(UInt64)
     /// A file that was read while checkpoints continued, and the newest checkpoint intent after the last read.
-    case content(UInt64, [UInt8], intent: LogIndex)
+    case content(UInt64, [UInt8], intent: LogIndex, digest: UInt64)
     /// The receiver has stored the snapshot, or has rejected it.
     case ended(UInt64, succeeded: Bool)
 }

@@ -5,6 +5,7 @@ import DqliteRaft
 extension Node {
     func receive(_ request: Request) {
         self.trace("receives transaction \(request.transaction.id) (\(request.reading))")
+        if self.hasDamagedModel { return self.reject(request) }
         guard request.transaction.isReadOnly else { return self.database.run(request) }
         switch request.reading {
         case .lease where self.isServing: self.database.readByLease(request)
@@ -16,6 +17,9 @@ extension Node {
             }
         }
     }
+
+    /// Whether the model is known to be damaged, so that it serves neither clients nor snapshots.
+    var hasDamagedModel: Bool { self.host.hasDamagedModel && self.core.raft.isDamaged }
 
     func respond(_ response: Response, to request: Request) {
         self.cluster.respond(to: request, with: response, from: self.host)

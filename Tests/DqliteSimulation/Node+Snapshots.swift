@@ -22,8 +22,8 @@ extension Node {
         switch message {
         case .offer(let offer): self.receive(offer, from: sender)
         case .accepted(let number): self.readSnapshot(number)
-        case .content(let number, let content, let intent):
-            self.store(content, intent: intent, number, from: sender)
+        case .content(let number, let content, let intent, let digest):
+            self.store(content, intent: intent, digest: digest, number, from: sender)
         case .ended(let number, let succeeded): self.endSnapshot(number, succeeded: succeeded)
         }
     }
@@ -34,7 +34,7 @@ extension Node {
         guard !self.outgoingSnapshots.contains(where: { $0.peer == peer }) else { return }
         self.cluster.counter += 1
         let number = self.cluster.counter
-        guard !self.isInstalling, let source = self.database.beginSnapshot(),
+        guard !self.isInstalling, !self.hasDamagedModel, let source = self.database.beginSnapshot(),
             let term = self.storage.term(at: source.start),
             let configuration = self.storage.configurations.last(where: { $0.index <= source.start })
         else { return self.handle(.snapshotSent(peer, succeeded: false)) }
@@ -65,11 +65,13 @@ extension Node {
                 self.outgoingSnapshots[index].content += try self.outgoingSnapshots[index].source.read()
                 if !self.outgoingSnapshots[index].source.isComplete { return self.readSnapshot(number) }
                 let snapshot = self.outgoingSnapshots[index]
+                let (intent, digest) = (try snapshot.source.end(), snapshot.source.digest)
                 self.send(
-                    .snapshot(.content(number, snapshot.content, intent: try snapshot.source.end())), to: snapshot.peer)
+                    .snapshot(.content(number, snapshot.content, intent: intent, digest: digest)), to: snapshot.peer)
                 self.after(Self.timeout) { self.endSnapshot(number, succeeded: false) }
             } catch {
-                self.fail("cannot read the database")
+                guard self.host.isDamaged else { return self.fail("cannot read the database") }
+                self.endSnapshot(number, succeeded: false)
             }
         }
     }
@@ -107,14 +109,14 @@ extension Node {
     }
 
     /// Stores a received snapshot, and then installs it. The database remains in use until the installation starts.
-    private func store(_ content: [UInt8], intent: LogIndex, _ number: UInt64, from sender: NodeID) {
+    private func store(_ content: [UInt8], intent: LogIndex, digest: UInt64, _ number: UInt64, from sender: NodeID) {
         guard let offer = self.expected, offer.number == number else {
             return self.send(.snapshot(.ended(number, succeeded: false)), to: sender)
         }
         self.expected = nil
         self.cluster.checks.count("snapshots received")
         self.cluster.checks.installing(offer.metadata, on: self.id)
-        let snapshot = DatabaseFiles.Snapshot(metadata: offer.metadata, intent: intent)
+        let snapshot = DatabaseFiles.Snapshot(metadata: offer.metadata, intent: intent, digest: digest)
         let files = self.host.files
         self.perform([{ try files.beginIncoming(size: content.count) }], on: .snapshot) {
             self.write(content[...]) {
@@ -231,7 +233,8 @@ extension Node {
 extension DatabaseFiles.Snapshot {
     fileprivate func plan(for log: SteppedLog) -> InstallationPlan {
         InstallationPlan(
-            for: self.metadata, databases: [DatabaseKey(DatabaseFiles.database): self.intent], log: log.status,
+            for: self.metadata, databases: [DatabaseKey(DatabaseFiles.database): self.intent],
+            digests: [DatabaseKey(DatabaseFiles.database): self.digest], log: log.status,
             term: log.term(of: self.metadata.index), savedTerm: log.hardState.term)
     }
 }

@@ -65,6 +65,15 @@ final class Node: @unchecked Sendable {
         }
         try host.files.removeLeftovers()
         let checkpoint = log.checkpoints[DatabaseKey(DatabaseFiles.database)] ?? CheckpointProgress()
+        if host.isDamaged {
+            if host.promisedLog.isBroken(by: log) { host.lostData() }
+            // The engine would find that its file does not match the digest in the log.
+            let promised = host.promisedLog.checkpoint
+            if !plan.usesEngine, checkpoint.intent < promised.intent || checkpoint.done < promised.done {
+                throw LogError.damaged(file: "the log", offset: 0, reason: "it lacks a checkpoint of the model")
+            }
+        }
+        cluster.renewUnlessWitnessed(host, lastIndex: log.lastIndex)
         self.storage = NodeLog(log)
         self.database =
             if plan.usesEngine {
@@ -101,21 +110,28 @@ final class Node: @unchecked Sendable {
         self.freshness = Freshness(
             transport: SimulatedTransport(node: self), clock: { [unowned self] in self.instant },
             firstContext: cluster.random.next() >> 1)
-        cluster.checks.started(
-            host.id, log: log, checkpoint: checkpoint, snapshotThrough: host.snapshotThrough,
-            configurations: configurations)
+        if !host.isDamaged {
+            cluster.checks.started(
+                host.id, log: log, checkpoint: checkpoint, snapshotThrough: host.snapshotThrough,
+                configurations: configurations)
+        }
         if plan.usesConnections { self.connections = PeerConnections(of: self, configurations.last?.configuration) }
         self.database.node = self
         self.database.check()
         self.storage.isSlow = { [unowned cluster] in cluster.injectsFaults && cluster.random.once(in: 10) }
-        self.storage.failed = { [unowned cluster] in
-            cluster.checks.report("node \(host.id) cannot read its log: \($0)")
+        self.storage.failed = { [unowned self] error in
+            guard host.isDamaged, case .damaged = error else {
+                return self.cluster.checks.report("node \(host.id) cannot read its log: \(error)")
+            }
+            // Raft is reading, so it cannot handle an event now.
+            self.after(.zero) { self.fail("\(error)") }
         }
     }
 
     /// Starts the clock and processes the first events.
     func run() {
         self.database.run()
+        self.findDamageOfModel()
         if self.connections != nil { self.keepAddresses() }
         self.pump()
     }
@@ -193,6 +209,7 @@ final class Node: @unchecked Sendable {
             self.perform(actions)
             if work == nil, !hasStepped, actions.done.isEmpty, self.connections?.hasWork != true { break }
         }
+        if self.isAlive { self.checkRaft() }
         if self.isAlive { self.setTimer() }
     }
 
@@ -238,10 +255,11 @@ final class Node: @unchecked Sendable {
             case .logCannotGrow: self.cluster.checks.count("full disks")
             case .logCanGrow: self.cluster.checks.count("full disks with space again")
             case .logLimitReached: self.cluster.checks.count("members dropped from the log")
-            case .restored: self.cluster.checks.count("restored directories detected")
+            case .restored(let id, _): self.foundRestored(id)
             }
         }
         if let failure = actions.failure { self.fail(failure) }
+        if actions.mayReplaceData { self.replaceData() }
         if actions.hasTicked {
             self.lastTick = self.instant
             // Run the connections after each tick, because their timeouts may have passed.

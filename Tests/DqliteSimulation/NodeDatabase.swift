@@ -67,4 +67,10 @@ protocol SnapshotReader: AnyObject {
     var isComplete: Bool { get }
     /// Returns the index of the newest entry whose pages the chunks may contain.
     func end() throws -> LogIndex
+    /// The digest of the database after that entry, or zero if it is not known.
+    var digest: UInt64 { get }
+}
+
+extension SnapshotReader {
+    var digest: UInt64 { 0 }
 }

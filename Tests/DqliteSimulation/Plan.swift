@@ -39,6 +39,10 @@ package struct Plan: Sendable {
         package var failureInterval: VirtualTime? = .seconds(40)
         /// The time between faults that temporarily fill a disk.
         package var fullInterval: VirtualTime? = .seconds(40)
+        /// The time between faults that damage a file. A majority of the voters always stays intact.
+        package var damageInterval: VirtualTime?
+        /// The average number of damaged files in ten that belong to the log. The others belong to the database.
+        package var logDamage = 5
     }
 
     /// Crashes and pauses of processes, and the drift of clocks.
@@ -88,6 +92,8 @@ package struct Plan: Sendable {
     package var checkpointInterval: VirtualTime? = .seconds(1)
     /// The real engine starts a checkpoint when the database file lacks this number of pages.
     package var checkpointPages = 64
+    /// Whether the real engine keeps only a few pages in memory, and reads the others from its file.
+    package var readsFiles = false
     /// How long a client waits before its next request.
     package var thinkTime: ClosedRange<VirtualTime> = .milliseconds(1)...(.milliseconds(80))
     /// How long a message between a client and a node takes.
@@ -228,6 +234,12 @@ extension Plan {
             self.network.attackInterval = random.pick([nil, .milliseconds(500), .seconds(5)])
             self.crashes.moves = random.pick([0, 3])
         }
+        if self.voters >= 3, random.once(in: 3) {
+            self.storage.damageInterval = random.pick([.milliseconds(500), .seconds(3)])
+            self.crashes.restoredDiskInterval = random.pick([nil, .seconds(2)])
+            self.changeInterval = nil
+        }
+        self.readsFiles = random.once(in: 2)
     }
 
     /// Returns the same plan for the real engine, with larger size limits because its pages are larger.
@@ -265,6 +277,7 @@ extension Plan {
         self.storage.slowness = 0
         self.storage.failureInterval = nil
         self.storage.fullInterval = nil
+        self.storage.damageInterval = nil
         self.crashes.interval = nil
         self.crashes.lostDiskInterval = nil
         self.crashes.restoredDiskInterval = nil

@@ -4,7 +4,7 @@ extension Plan {
     /// A kind of fault or of administrative operation.
     package enum Fault: String, CaseIterable, Sendable {
         case loss, duplication, lateness, partitions, flaps, slowness, diskErrors, fullDisks, lostDisks, crashes
-        case restoredDisks, pauses, drift, transfers, membershipChanges, bandwidth, attacks, moves
+        case restoredDisks, pauses, drift, transfers, membershipChanges, bandwidth, attacks, moves, damage
     }
 
     /// Disables a kind of fault.
@@ -22,6 +22,7 @@ extension Plan {
             self.slowApplyDelay = self.applyDelay
         case .diskErrors: self.storage.failureInterval = nil
         case .fullDisks: self.storage.fullInterval = nil
+        case .damage: self.storage.damageInterval = nil
         case .lostDisks: self.crashes.lostDiskInterval = nil
         case .restoredDisks: self.crashes.restoredDiskInterval = nil
         case .crashes: self.crashes.interval = nil

@@ -93,6 +93,9 @@ package struct Trial {
             guard let node = self.cluster.hosts[Int(server.id.rawValue) - 1].node else {
                 return "node \(server.id) is down"
             }
+            if server.awaitsVote || node.core.raft.isDamaged || node.core.raft.isRestored || node.host.hasDamagedModel {
+                return "node \(server.id) is not repaired"
+            }
             if let difference = node.database.difference(at: committed) { return difference }
         }
         return nil

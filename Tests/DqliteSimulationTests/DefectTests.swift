@@ -32,7 +32,7 @@ import Testing
         @Test(arguments: [.acknowledgesBeforeDurable, .usesCommittedConfiguration] as [Defect])
         func simulationFindsDefectPlantedInRaft(_ defect: Defect) async { await self.simulationFindsDefect(defect) }
 
-        @Test(arguments: [.respondsBeforeCommit, .trustsReadOnly] as [Defect])
+        @Test(arguments: [.respondsBeforeCommit, .trustsReadOnly, .skipsVerification] as [Defect])
         func simulationFindsDefectPlantedInTheEngine(_ defect: Defect) async {
             await self.simulationFindsDefectWithTheEngine(defect)
         }

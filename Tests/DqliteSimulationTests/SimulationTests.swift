@@ -11,7 +11,10 @@ import Testing
     static func variable(_ name: String) -> UInt64? { ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) } }
 
     static func run(_ seed: UInt64, duration: Int, usesEngine: Bool) -> Trial.Result {
-        var trial = Trial(seed: seed, reduction: Reduction(duration: duration), usesEngine: usesEngine)
+        var plan = Trial.plan(seed: seed, defect: nil, usesEngine: usesEngine, reduction: Reduction(duration: duration))
+        // Most transfers fail while there are other faults, and these runs are short.
+        plan.transferInterval = .seconds(1)
+        var trial = Trial(seed: seed, plan: plan)
         return trial.run()
     }
 
@@ -64,6 +67,33 @@ import Testing
         }
         for event in ["attacks", "moves", "snapshots received"] {
             #expect(counts[event, default: 0] > 0, "no \(event)")
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func clustersRepairDamagedFilesAndRestoredDisks(usesEngine: Bool) async {
+        let seeds = Self.variable("SEED").map { [$0] } ?? Array(1...(Self.variable("TRIALS") ?? 4))
+        let results = await onOwnThread {
+            seeds.map { seed in
+                var plan = Plan()
+                plan.voters = 3
+                plan.changeInterval = nil
+                plan.duration = .seconds(12)
+                plan.thinkTime = .milliseconds(50)...(.milliseconds(300))
+                plan.crashes.downtime = .milliseconds(10)...(.milliseconds(300))
+                plan.crashes.restoredDiskInterval = .seconds(2)
+                plan.storage.damageInterval = .seconds(1)
+                var trial = Trial(seed: seed, plan: usesEngine ? plan.withEngine() : plan)
+                return trial.run()
+            }
+        }
+        var counts: [String: Int] = [:]
+        for result in results {
+            #expect(result.violation == nil, "SEED=\(result.seed): \(result.nodes.joined(separator: "\n"))")
+            counts.merge(result.counts, uniquingKeysWith: +)
+        }
+        for event in ["damaged logs replaced", "damaged databases replaced", "restored disks"] {
+            #expect(counts[event, default: 0] > 0 || seeds.count < 4, "no \(event)")
         }
     }
 

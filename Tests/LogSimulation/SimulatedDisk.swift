@@ -12,6 +12,7 @@ package final class SimulatedDisk: LogFileSystem {
         /// The content that readers see.
         var current: [UInt8]
         var pending: [Change] = []
+        var isUnreadable = false
     }
 
     fileprivate enum Change {
@@ -151,6 +152,25 @@ package final class SimulatedDisk: LogFileSystem {
         }
     }
 
+    /// Durably changes a file in place, even if it is open, or removes it if `bytes` is `nil`.
+    package func overwrite(_ name: String, with bytes: [UInt8]?) {
+        self.state.withLock { state in
+            guard let node = state.names[name] else { return }
+            if let bytes {
+                state.nodes[node] = Node(durable: bytes, current: bytes)
+            } else {
+                (state.names[name], state.durableNames[name]) = (nil, nil)
+            }
+        }
+    }
+
+    /// Lets all reads of a file fail.
+    package func makeUnreadable(_ name: String) {
+        self.state.withLock { state in
+            if let node = state.names[name] { state.nodes[node]?.isUnreadable = true }
+        }
+    }
+
     /// Cuts the power between two operations.
     package func failPower() { self.state.withLock { $0.isCrashed = true } }
 
@@ -247,7 +267,9 @@ package final class SimulatedDisk: LogFileSystem {
         let size: Int
 
         func read(into memory: UnsafeMutableRawBufferPointer, at offset: Int) throws(LogFileError) {
-            let bytes = self.disk.state.withLock { $0.nodes[self.node]!.current }
+            let file = self.disk.state.withLock { $0.nodes[self.node]! }
+            if file.isUnreadable { throw LogFileError(.read, file: self.name, code: 5, reason: "injected fault") }
+            let bytes = file.current
             guard offset + memory.count <= bytes.count else {
                 throw LogFileError(.read, file: self.name, code: 61, reason: "the file is too short")
             }
@@ -261,6 +283,9 @@ package final class SimulatedDisk: LogFileSystem {
                 let isBroken = state.faults.writesToFailure == 0
                 state.faults.writesToFailure? -= 1
                 let count = isBroken ? bytes.count / 2 : bytes.count
+                // The file may have been shortened since it was opened.
+                let missing = offset + count - state.nodes[self.node]!.current.count
+                if missing > 0 { state.nodes[self.node]!.current += [UInt8](repeating: 0, count: missing) }
                 state.nodes[self.node]!.current.replaceSubrange(offset..<offset + count, with: bytes[..<count])
                 state.nodes[self.node]!.pending.append(.write(offset: offset, bytes: Array(bytes[..<count])))
                 if isBroken { throw LogFileError(.write, file: self.name, code: 5, reason: "injected fault") }

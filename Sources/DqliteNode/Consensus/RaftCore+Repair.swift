@@ -1,6 +1,6 @@
 import DqliteRaft
 
-/// Damaged databases and restored directories.
+/// Damaged databases and restored directories (rules 46 and 47).
 extension RaftCore {
     /// The state of repairs, and of the reports about them.
     struct Repair {

@@ -46,7 +46,7 @@ package struct RaftCore: Sendable {
         case persisted(UInt64)
         /// The log has failed.
         case failed(String)
-        /// The databases are damaged, but the log is intact. This lasts until the node restarts.
+        /// The databases are damaged, but the log is intact (rule 46). This lasts until the node restarts.
         case damaged
         case applied(LogIndex)
         /// The databases no longer need the log up to an index.

@@ -158,7 +158,7 @@ private final class FilePieces: SnapshotSource, @unchecked Sendable {
             }
             let intent = try self.reader.end()
             self.intent = intent
-            return .fileEnd(intent: intent)
+            return .fileEnd(intent: intent, digest: self.reader.digest)
         } catch {
             throw SnapshotError(.engine, "cannot read the database: \(error)")
         }
@@ -173,6 +173,7 @@ private final class ReceivedSnapshot: SnapshotStorage, @unchecked Sendable {
     private let metadata: SnapshotMetadata
     private let hasRecord: Bool
     private(set) var size = 0
+    private var digest: UInt64 = 0
     /// Whether the disk has a file that the node does not need if the snapshot fails.
     private var hasFile = false
 
@@ -195,11 +196,12 @@ private final class ReceivedSnapshot: SnapshotStorage, @unchecked Sendable {
     }
 
     func endFile(intent: LogIndex, digest: UInt64) throws(SnapshotError) {
+        self.digest = digest
         try self.change { () throws(LogFileError) in try self.files.syncIncoming() }
     }
 
     func finish(newestIntent: LogIndex) throws(SnapshotError) -> DatabaseFiles.Snapshot {
-        let snapshot = DatabaseFiles.Snapshot(metadata: self.metadata, intent: newestIntent)
+        let snapshot = DatabaseFiles.Snapshot(metadata: self.metadata, intent: newestIntent, digest: self.digest)
         if self.hasRecord {
             try self.change { () throws(LogFileError) in try self.files.recordSnapshot(snapshot) }
         }

@@ -7,6 +7,8 @@ import DqliteWire
 /// Checks of the engine's databases.
 extension EngineDatabase {
     func check() {
+        // This check finds damage early, so half of the runs leave that to clients, snapshots, and the scan.
+        if self.host.isDamaged, self.cluster.injectsFaults, self.cluster.seed.isMultiple(of: 2) { return }
         guard self.isOpen, let content = self.content else { return }
         guard self.applied <= self.cluster.checks.committedIndex else {
             return self.cluster.checks.report(
@@ -28,6 +30,7 @@ extension EngineDatabase {
         switch box.result {
         case .success(let response): content = response.files[0].content
         case .failure(let error) where error.code == FailureCode.databaseNotFound: content = []
+        case .failure where self.host.isDamaged && !engine.damage.isEmpty: break
         case .failure(let error): self.cluster.checks.report("node \(self.number) cannot read its database: \(error)")
         case nil: self.cluster.checks.report("node \(self.number) does not finish reading its database")
         }
@@ -48,7 +51,11 @@ extension EngineDatabase {
             return "the file of node \(self.number) has entries up to \(self.checkpoint.done), not \(file.lastCommand)"
         }
         self.check()
-        if (try? self.host.files.content()) ?? [] != file.bytes {
+        let isRight = (try? self.host.files.content()) ?? [] == file.bytes
+        if self.host.isDamaged, !isRight || self.host.hasUnreadableDatabase || self.engine?.damage.isEmpty == false {
+            return "the damaged file of node \(self.number) is not repaired"
+        }
+        if !isRight {
             self.cluster.checks.report("node \(self.number) has wrong pages in its file at the end")
         }
         return nil

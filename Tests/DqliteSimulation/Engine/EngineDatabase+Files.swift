@@ -89,7 +89,7 @@ private final class EngineSnapshotSource: SnapshotReader {
     private unowned let database: EngineDatabase
     private(set) var isComplete = false
     private var isBegun = false
-    private var intent: LogIndex?
+    private(set) var digest: UInt64 = 0
 
     init(_ copy: EngineCopy, of database: EngineDatabase) {
         self.copy = copy
@@ -115,7 +115,7 @@ private final class EngineSnapshotSource: SnapshotReader {
             count = (try? result.get()) ?? 0
         }
         if try result.get() < size {
-            _ = try self.copy.endFile()
+            self.digest = try self.copy.endFile().digest
             guard try self.copy.nextFile() == nil else { preconditionFailure("the engine has more than one database") }
             self.isComplete = true
         }

@@ -32,6 +32,9 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     private(set) var isClosed = false
     /// Whether the engine has reported that the node cannot continue.
     private var hasFailed = false
+    /// The damage that the engine has found and Raft does not know yet.
+    private var damage: String?
+    private var scan = Engine.Scan()
     /// The index up to which the file no longer needs the log, or `nil` after the node has reported it to Raft.
     var released: LogIndex?
 
@@ -70,11 +73,15 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
 
     /// Creates an engine from the file, and applies the log's entries up to `applied`.
     private func makeEngine(applied: LogIndex) throws -> Engine {
-        try self.host.directory.write(try self.host.files.content(), as: DatabaseFiles.database)
+        try self.host.directory.write(try self.host.files.content())
+        if self.host.hasUnreadableDatabase { self.host.directory.makeUnreadable(self.host.directory.database) }
         let plan = self.cluster.plan
-        var configuration = EngineConfiguration(directory: self.host.directory.path)
+        var configuration = EngineConfiguration(directory: self.host.directory.databases)
         configuration.time = { [unowned self] in self.instant }
         configuration.fileCalls = self.fileCalls
+        configuration.checksumDirectory = self.host.directory.checksumDirectory
+        configuration.hasOtherCopies = { true }
+        if plan.readsFiles { configuration.softMemoryLimit = 4 * self.pageSize }
         configuration.batchesInFlight = plan.batchesInFlight
         configuration.checkpointPages = plan.checkpointPages
         configuration.checkpointIdleLimit = .microseconds((plan.checkpointInterval ?? .seconds(1)).microseconds)
@@ -90,7 +97,8 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
             checkpoints: self.checkpoint.intent > .zero ? [DatabaseKey(DatabaseFiles.database): position] : [:]
         ) { [unowned self] event in
             switch event {
-            case .failed, .damaged: self.hasFailed = true
+            case .failed: self.hasFailed = true
+            case .damaged(_, let problem): self.damage = problem
             case .checkpointFailed: self.cluster.checks.count("failed checkpoints")
             case .overlayLost: self.cluster.checks.count("lost overlays")
             case .checkpointRecovered, .fileRemoved, .snapshotClosed: break
@@ -119,10 +127,18 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
 
     // MARK: The engine's threads
 
-    func run() {}
+    /// Scans the file for damage, like a real node, but faster.
+    func run() {
+        self.node.after(.milliseconds(100)...(.milliseconds(500))) {
+            if self.scan.isComplete { self.scan = Engine.Scan() }
+            if let engine = self.engine { self.scan = engine.advanced(self.scan, pages: 8) }
+            self.run()
+        }
+    }
 
     func pump() {
         if self.hasFailed { self.node.fail("the engine has failed") }
+        if let problem = self.damage.take() { self.node.foundDamage(problem) }
         self.handleCompletedRequests()
         guard let engine = self.engine, self.node.isAlive else { return }
         if let released = self.released.take() { self.node.handle(.release(released)) }
@@ -219,6 +235,7 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     func install(_ snapshot: DatabaseFiles.Snapshot) throws {
         self.checkpoint = snapshot.checkpoint
         self.isClosed = false
+        self.host.hasUnreadableDatabase = false
         let index = snapshot.metadata.index
         self.applier.use(try self.makeEngine(applied: index), applied: index)
     }

@@ -1,0 +1,199 @@
+import DqliteLog
+import DqliteNode
+import DqliteRaft
+import LogSimulation
+import TestSupport
+
+/// The ways in which a file can be damaged.
+enum FileDamage: CaseIterable { case changed, shortened, deleted, swapped, older, unreadable }
+
+/// Damaged files and restored disks, on a minority of the voters.
+extension Cluster {
+    /// Returns `true` if the other voters are a majority with intact data, and can reach each other without `host`.
+    func maySpoil(_ host: Host) -> Bool {
+        guard let raft = self.leader?.node?.core.raft, raft.configurationIndex <= raft.commitIndex,
+            raft.configuration[host.id]?.address == host.address
+        else { return false }
+        let intact = raft.configuration.servers.count { server in
+            let other = self.hosts[Int(server.id.rawValue) - 1]
+            let match = raft.peers.first { $0.id == server.id }?.match ?? raft.lastIndex
+            return other !== host && other.isIntact && server.role == .voter && server.directory == other.identity
+                && server.address == other.address && match >= raft.configurationIndex
+        }
+        return intact > raft.configuration.servers.count / 2
+    }
+
+    // MARK: Restored disks
+
+    /// Restores a copy of a voter's disks that is up to three seconds old. The voter may then lack entries and votes
+    /// that it has promised to keep.
+    func restoreDisks() {
+        let host = self.victim()
+        guard host.node != nil, !host.isDamaged else { return }
+        let (copies, identity) = (host.disks.map(\.files), host.identity)
+        self.after(.milliseconds(100)...(.seconds(3))) { [unowned self] in
+            guard self.injectsFaults, host.identity == identity, self.maySpoil(host) else { return }
+            self.crash(host, power: true) {
+                self.trace(host.id, "gets an old copy of its disks")
+                self.checks.count("restored disks")
+                host.restore(copies)
+            }
+        }
+    }
+
+    /// Returns `true` if a directory that has lost data, and whose log ends at `lastIndex`, cannot take part in an
+    /// election: every other member has seen it in a later state. This is the limit of rule 47.
+    private func isWitnessed(_ host: Host, lastIndex: LogIndex) -> Bool {
+        self.hosts.prefix(self.plan.voters).allSatisfy { other in
+            other === host || other.node?.core.raft.sightedIndex(of: host.id, in: host.identity) ?? .zero > lastIndex
+        }
+    }
+
+    /// Gives a directory that has lost data a new identity if it has no witnesses, as `--restored` does.
+    func renewUnlessWitnessed(_ host: Host, lastIndex: LogIndex) {
+        guard host.reliesOnWitnesses else { return }
+        if self.isWitnessed(host, lastIndex: lastIndex) { return self.checks.count("starts that rely on witnesses") }
+        self.trace(host.id, "starts with --restored")
+        self.checks.count(host.isDamaged ? "unnoticed losses of a log without witnesses" : "starts with --restored")
+        host.renew(DirectoryID(rawValue: self.random.next()))
+    }
+
+    /// Restarts nodes that do not know yet that they have lost data, if their witnesses have crashed.
+    func watchWitnesses() {
+        for host in self.hosts where host.reliesOnWitnesses {
+            guard let raft = host.node?.core.raft, !raft.isRestored, !self.isWitnessed(host, lastIndex: raft.lastIndex)
+            else { continue }
+            self.crash(host, power: false)
+        }
+    }
+
+    // MARK: Damaged files
+
+    /// Damages a file of a machine, which is running, is down already, or stops for this.
+    func damageFile() {
+        let host = self.victim()
+        // Files of this time are the older ones.
+        let (log, database, identity) = (host.logDisk.files, host.storedDatabase, host.identity)
+        self.after(.milliseconds(10)...(.seconds(2))) { [unowned self] in
+            guard self.injectsFaults, host.identity == identity, self.maySpoil(host) else { return }
+            if self.random.once(in: 2) { self.crash(host, power: self.random.once(in: 2)) }
+            let damage = self.random.pick(FileDamage.allCases)
+            if self.random.below(10) < self.plan.storage.logDamage {
+                self.damageLog(of: host, damage, older: log)
+            } else {
+                self.damageDatabase(of: host, damage, older: database)
+            }
+        }
+    }
+
+    func count(_ damage: FileDamage, to file: String, kind: String, on host: Host) {
+        self.trace(host.id, "suffers damage to \(file): \(damage)")
+        self.checks.count("damaged \(kind): \(damage)")
+        self.checks.count("damaged files of \(host.node == nil ? "stopped" : "running") nodes")
+    }
+
+    private func damageLog(of host: Host, _ damage: FileDamage, older: [String: [UInt8]]) {
+        let (disk, files) = (host.logDisk, host.logDisk.files)
+        guard !files.isEmpty else { return }
+        let (name, other) = (self.random.pick(files.keys.sorted()), self.random.pick(files.keys.sorted()))
+        self.count(damage, to: name, kind: "log files", on: host)
+        host.isDamaged = true
+        switch damage {
+        case .changed, .shortened: disk.overwrite(name, with: self.spoiled(files[name] ?? [], damage))
+        case .deleted: disk.overwrite(name, with: nil)
+        case .older: disk.overwrite(name, with: older[name])
+        case .unreadable: disk.makeUnreadable(name)
+        case .swapped:
+            disk.overwrite(name, with: files[other])
+            disk.overwrite(other, with: files[name])
+        }
+    }
+
+    /// Returns the bytes of a file that was changed or shortened. Prefers the part before the zeros at the end.
+    func spoiled(_ bytes: [UInt8], _ damage: FileDamage) -> [UInt8] {
+        guard !bytes.isEmpty else { return bytes }
+        let used = self.random.once(in: 5) ? bytes.count : (bytes.lastIndex { $0 != 0 } ?? 0) + 1
+        let position = self.random.below(used)
+        if damage == .shortened { return Array(bytes.prefix(self.random.pick([0, position, position / 4096 * 4096]))) }
+        var changed = bytes
+        if self.random.once(in: 3) {
+            for offset in position..<min(position + SimulatedDisk.sector, bytes.count) { changed[offset] = 0 }
+        } else {
+            changed[position] ^= 1 << UInt8(self.random.below(8))
+        }
+        return changed
+    }
+
+    // MARK: Repair
+
+    /// Replaces the disks of a node that cannot open its log, as soon as the other members have a leader.
+    func replaceDamagedLog(of host: Host) {
+        guard let leader = self.leader, self.isOpen(from: host.index, to: leader.index) else { return }
+        self.checks.count("damaged logs replaced")
+        self.replaceDisks(of: host)
+    }
+}
+
+extension Node {
+    /// Tells Raft that the database has found damage.
+    func foundDamage(_ problem: String) {
+        guard self.host.isDamaged else {
+            return self.cluster.checks.report("node \(self.id) raises a false alarm: \(problem)")
+        }
+        self.trace("finds damage: \(problem)")
+        self.handle(.damaged)
+    }
+
+    /// Restarts this node with empty disks, after Raft has allowed it.
+    func replaceData() {
+        self.after(.zero...(.milliseconds(200))) {
+            self.cluster.checks.count("damaged databases replaced")
+            self.cluster.crash(self.host, power: false) { self.cluster.replaceDisks(of: self.host) }
+        }
+    }
+
+    /// Handles a notice that the directory of a member has lost data.
+    func foundRestored(_ id: NodeID) {
+        guard id == self.id else { return }
+        self.trace("finds that it has lost data")
+        self.cluster.checks.count("restored directories detected")
+        if !self.host.hasLostData { self.cluster.checks.report("node \(id) raises a false alarm: it has lost data") }
+    }
+
+    /// Checks the state of Raft, in release builds too, and notes if this node has recovered from a loss of data.
+    func checkRaft() {
+        let raft = self.core.raft
+        if let broken = raft.brokenInvariant {
+            self.cluster.checks.report("node \(self.id) breaks an invariant of Raft: \(broken)")
+        }
+        guard self.host.reliesOnWitnesses else { return }
+        if raft.role == .follower, raft.leader != nil, !raft.isRestored, raft.term(at: raft.commitIndex) == raft.term,
+            raft.durableIndex >= min(self.host.promisedLog.lastIndex, self.cluster.checks.committedIndex)
+        {
+            self.host.reliesOnWitnesses = false
+        } else {
+            self.cluster.watchWitnesses()
+        }
+    }
+}
+
+/// The state of a log when its process ended.
+struct PromisedLog {
+    var lastIndex = LogIndex.zero
+    var hardState = HardState()
+    var checkpoint = CheckpointProgress()
+
+    init() {}
+
+    init(_ log: SteppedLog) {
+        self.lastIndex = log.durableIndex
+        self.hardState = log.hardState
+        self.checkpoint = log.checkpoints[DatabaseKey(DatabaseFiles.database)] ?? CheckpointProgress()
+    }
+
+    /// Returns `true` if a log lacks entries or the vote.
+    func isBroken(by log: SteppedLog) -> Bool {
+        log.lastIndex < self.lastIndex || log.hardState.term < self.hardState.term
+            || (log.hardState.term == self.hardState.term && log.hardState.vote == nil && self.hardState.vote != nil)
+    }
+}

@@ -1,0 +1,72 @@
+import DqliteRaft
+import LogSimulation
+import TestSupport
+
+/// The contents of a database file and of the file with its checksums, as far as they exist.
+struct StoredDatabase {
+    var database: [UInt8]?
+    var checksums: [UInt8]?
+}
+
+/// Damage to the files of databases.
+extension Cluster {
+    func damageDatabase(of host: Host, _ damage: FileDamage, older: StoredDatabase) {
+        guard self.plan.usesEngine else {
+            // The model has no checksums, so it only imitates a node that finds damage.
+            self.count(damage, to: "the model", kind: "models", on: host)
+            (host.isDamaged, host.hasDamagedModel) = (true, true)
+            host.node?.findDamageOfModel()
+            return
+        }
+        let (directory, current) = (host.directory, host.storedDatabase)
+        if damage != .swapped, self.random.once(in: 3) {
+            // This file is only a cache, so damage to it must not raise an alarm.
+            self.count(damage, to: "the checksums", kind: "checksum files", on: host)
+            if damage == .unreadable { return directory.makeUnreadable(directory.checksums) }
+            let content = self.content(after: damage, current.checksums, older: older.checksums)
+            return directory.overwrite(directory.checksums, with: content)
+        }
+        guard current.database != nil else { return }
+        self.count(damage, to: "the database", kind: "database files", on: host)
+        host.isDamaged = true
+        var content = self.content(after: damage, current.database, older: older.database)
+        switch damage {
+        case .unreadable:
+            host.hasUnreadableDatabase = true
+            return directory.makeUnreadable(directory.database)
+        case .swapped where self.random.once(in: 2): content = self.random.pick(self.hosts).storedDatabase.database
+        case .swapped:
+            content = current.checksums
+            directory.overwrite(directory.checksums, with: current.database)
+        // A backup contains both files.
+        case .older where self.random.once(in: 2): directory.overwrite(directory.checksums, with: older.checksums)
+        default: break
+        }
+        host.files.disk.overwrite(DatabaseFiles.database, with: content)
+        directory.overwrite(directory.database, with: content)
+    }
+
+    private func content(after damage: FileDamage, _ bytes: [UInt8]?, older: [UInt8]?) -> [UInt8]? {
+        switch damage {
+        case .changed, .shortened: bytes.map { self.spoiled($0, damage) }
+        case .older: older
+        case .deleted: nil
+        case .swapped, .unreadable: bytes
+        }
+    }
+}
+
+extension Host {
+    var storedDatabase: StoredDatabase {
+        StoredDatabase(
+            database: self.files.disk.files[DatabaseFiles.database], checksums: self.directory.checksumContent)
+    }
+}
+
+extension Node {
+    /// Finds the damage of a model database after a delay, like a scan.
+    func findDamageOfModel() {
+        guard self.host.hasDamagedModel else { return }
+        self.after(.zero...(.seconds(1))) { self.foundDamage("the model is damaged") }
+    }
+}
