@@ -83,8 +83,9 @@ final class RaftDriver: Replicator {
         // Damage that a reader finds fails no write, so an idle node would not notice it otherwise.
         self.log.whenDamaged { [weak self] in self?.inbox.append(.failed($0.description)) }
         try self.applier.start(engine)
-        guard startThread({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
+        // Do this first. Otherwise, the thread could take the first view, and publish it after this method returns.
         self.work { _, _ in }
+        guard startThread({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
     }
 
     /// Steps down if this node is the leader, and stops the threads of the driver and the applier.
