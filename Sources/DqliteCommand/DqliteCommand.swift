@@ -14,6 +14,6 @@ struct DqliteCommand: AsyncParsableCommand {
             """,
         subcommands: [
             NodeCommand.self, SQLCommand.self, BackupCommand.self, ImportCommand.self, InspectCommand.self,
-            RecoverCommand.self, UpgradeCommand.self, QueriesCommand.self,
+            VerifyCommand.self, SalvageCommand.self, RecoverCommand.self, UpgradeCommand.self, QueriesCommand.self,
         ])
 }

@@ -1,0 +1,28 @@
+import ArgumentParser
+import DqliteNode
+
+/// `dqlite salvage`, which saves what is intact in a damaged data directory.
+struct SalvageCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "salvage",
+        abstract: "Save what is intact of a stopped node's databases as SQLite files.",
+        discussion: """
+            Use this if no healthy copy exists. It combines the database files with the log, leaves out rows on \
+            damaged pages, and reports what is missing or could not be verified. It does not change the data \
+            directory. Check the files, and then pass them to "dqlite import".
+
+            The exit status is 0 if nothing is known to be lost, 2 if something is, and 1 after an error.
+            """)
+
+    @Option(help: "The directory of the node's data.", completion: .directory)
+    var dataDir: String
+
+    @Argument(
+        help: "A new or empty directory, which receives a file NAME.db for each database.", completion: .directory)
+    var outputDir: String
+
+    func run() throws {
+        let salvage = try DirectorySalvage(dataDirectory: self.dataDir, output: self.outputDir) { print($0) }
+        if salvage.hasLoss { throw ExitCode(2) }
+    }
+}

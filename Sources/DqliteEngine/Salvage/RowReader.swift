@@ -1,0 +1,167 @@
+internal import CSQLite
+internal import DqliteProtocol
+
+/// Lets SQLite decode the rows of single pages of a damaged database.
+///
+/// The reader replaces the schema with an empty one, and creates each table again. When SQLite reads the new root of a
+/// table, it receives the page to decode instead. When it follows a long value to a lost page, it receives an error.
+final class RowReader {
+    /// A table whose pages can be decoded.
+    struct Table {
+        /// The quoted names of the values of a row. The rowid comes first, if there is one.
+        let columns: [String]
+        let hasRowID: Bool
+        fileprivate let root: Int
+        fileprivate let select: PlainStatement
+    }
+
+    /// What SQLite's reads return.
+    private final class Pages {
+        let isLost: [Bool]
+        var root = 0
+        var content: [UInt8] = []
+
+        init(isLost: [Bool]) { self.isLost = isLost }
+    }
+
+    /// The methods of the file, followed by what they need.
+    private struct Methods {
+        var table: sqlite3_io_methods
+        let original: UnsafePointer<sqlite3_io_methods>
+        let pages: Pages
+    }
+
+    private let database: PlainDatabase
+    private let file: UnsafeMutablePointer<sqlite3_file>
+    private let methods: UnsafeMutablePointer<Methods>
+
+    /// - Parameter image: A temporary copy of the database, which the reader changes.
+    init(_ image: PageFile, isLost: [Bool]) throws(EngineError) {
+        var blank = Array("SQLite format 3\0".utf8) + [16, 0, 1, 1, 0, 64, 32, 32]
+        blank += Array(repeating: 0, count: PageFile.pageSize - blank.count)
+        // The format of the schema, UTF-8, and an empty leaf.
+        (blank[47], blank[59], blank[100], blank[105]) = (4, 1, 13, 16)
+        try image.write(blank, number: 1)
+        let database = try PlainDatabase(image.path, options: "mode=rw", interruption: PlainDatabase.Interruption())
+        for pragma in ["locking_mode = EXCLUSIVE", "journal_mode = MEMORY", "synchronous = OFF", "mmap_size = 0"] {
+            try database.run("PRAGMA \(pragma)")
+        }
+        var opened: UnsafeMutablePointer<sqlite3_file>?
+        sqlite3_file_control(database.handle, "main", SQLITE_FCNTL_FILE_POINTER, &opened)
+        guard let file = opened, let original = file.pointee.pMethods else { throw database.error }
+        var table = original.pointee
+        table.xRead = { file, bytes, count, offset in
+            let methods = UnsafeRawPointer(file!.pointee.pMethods!).assumingMemoryBound(to: Methods.self).pointee
+            let (pages, number) = (methods.pages, Int(offset) / PageFile.pageSize + 1)
+            if number == pages.root, Int(count) == pages.content.count {
+                bytes!.copyMemory(from: pages.content, byteCount: Int(count))
+                return SQLITE_OK
+            }
+            if number > 1, number <= pages.isLost.count, pages.isLost[number - 1] { return SQLITE_CORRUPT }
+            return methods.original.pointee.xRead(file, bytes, count, offset)
+        }
+        self.database = database
+        self.file = file
+        self.methods = .allocate(capacity: 1)
+        self.methods.initialize(to: Methods(table: table, original: original, pages: Pages(isLost: isLost)))
+        file.pointee.pMethods = UnsafeRawPointer(self.methods).assumingMemoryBound(to: sqlite3_io_methods.self)
+    }
+
+    deinit {
+        self.file.pointee.pMethods = self.methods.pointee.original
+        self.methods.deinitialize(count: 1)
+        self.methods.deallocate()
+    }
+
+    /// Creates a table with its original statement.
+    func table(_ name: String, sql: String) throws(EngineError) -> Table {
+        try self.database.run(sql)
+        let text = name.quoted(with: "'")
+        let all = try self.database.run("SELECT lower(name) FROM pragma_table_xinfo(\(text))")
+        var columns = try self.database.run("SELECT name FROM pragma_table_xinfo(\(text)) WHERE hidden = 0")
+        let hasRowID = try self.database.number("SELECT wr FROM pragma_table_list(\(text))") == 0
+        if hasRowID, let alias = ["rowid", "_rowid_", "oid"].first(where: { !all.contains($0) }) {
+            columns.insert(alias, at: 0)
+        }
+        columns = columns.map { $0.quoted() }
+        // Otherwise, SQLite may read one of the empty indexes.
+        let key = try self.database.run("SELECT name FROM pragma_index_list(\(text)) WHERE origin = 'pk'").first ?? ""
+        let source = name.quoted() + (hasRowID ? " NOT INDEXED" : " INDEXED BY \(key.quoted())")
+        return Table(
+            columns: columns, hasRowID: hasRowID,
+            root: try self.database.number(
+                "SELECT rootpage FROM sqlite_schema WHERE type = 'table' AND name = \(text)"),
+            select: try PlainStatement(self.database, "SELECT \(columns.joined(separator: ", ")) FROM \(source)"))
+    }
+
+    /// Creates a table with the columns `c1`, `c2`, and so on, for rows whose definition is not known.
+    func table(width: Int, hasRowID: Bool) throws(EngineError) -> Table {
+        let name = "sqlite_rows_\(try self.database.number("PRAGMA schema_version"))"
+        let columns = (1...width).map { "c\($0)" }.joined(separator: ", ")
+        // This permits the reserved name, which no table of the database has.
+        try self.database.run("PRAGMA writable_schema = ON")
+        defer { _ = try? self.database.run("PRAGMA writable_schema = OFF") }
+        return try self.table(
+            name, sql: "CREATE TABLE \(name) (\(columns)" + (hasRowID ? ")" : ", PRIMARY KEY (c1)) WITHOUT ROWID"))
+    }
+
+    /// Calls `body` with each intact row of a page. Returns the number of the other rows.
+    func forEachRow(
+        in page: BTreePage, of table: Table, _ body: (PlainStatement) throws(EngineError) -> Void
+    ) throws(EngineError) -> Int {
+        let pages = self.methods.pointee.pages
+        var (position, lost) = (0, 0)
+        while position < page.rowCount {
+            (pages.root, pages.content) = (table.root, page.leaf(from: position))
+            // Drop the previous content of the root from SQLite's cache.
+            sqlite3_db_release_memory(self.database.handle)
+            defer { sqlite3_reset(table.select.handle) }
+            var result = sqlite3_step(table.select.handle)
+            while result == SQLITE_ROW {
+                try body(table.select)
+                position += 1
+                result = sqlite3_step(table.select.handle)
+            }
+            guard [SQLITE_DONE, SQLITE_CORRUPT, SQLITE_TOOBIG].contains(result) else { throw self.database.error }
+            if position < page.rowCount { (position, lost) = (position + 1, lost + 1) }
+        }
+        return lost
+    }
+}
+
+/// A prepared statement of a ``PlainDatabase``.
+final class PlainStatement {
+    private let database: PlainDatabase
+    let handle: OpaquePointer?
+
+    init(_ database: PlainDatabase, _ sql: String) throws(EngineError) {
+        var handle: OpaquePointer?
+        guard sqlite3_prepare_v2(database.handle, sql, -1, &handle, nil) == SQLITE_OK else { throw database.error }
+        self.database = database
+        self.handle = handle
+    }
+
+    deinit { sqlite3_finalize(self.handle) }
+
+    func text(_ column: CInt) -> String { sqlite3_column_text(self.handle, column).map { String(cString: $0) } ?? "" }
+
+    /// Runs this statement with the values of another one's row. Returns `false` if they violate a constraint.
+    func insert(_ row: PlainStatement) throws(EngineError) -> Bool {
+        defer { sqlite3_reset(self.handle) }
+        for column in 0..<sqlite3_column_count(row.handle) {
+            guard sqlite3_bind_value(self.handle, column + 1, sqlite3_column_value(row.handle, column)) == SQLITE_OK
+            else { throw self.database.error }
+        }
+        let result = sqlite3_step(self.handle)
+        guard [SQLITE_DONE, SQLITE_CONSTRAINT, SQLITE_MISMATCH].contains(result) else { throw self.database.error }
+        return result == SQLITE_DONE
+    }
+}
+
+extension String {
+    /// Returns the string as a SQL identifier, or as a literal if the mark is an apostrophe.
+    func quoted(with mark: Unicode.Scalar = "\"") -> String {
+        let escaped = self.unicodeScalars.flatMap { $0 == mark ? [mark, mark] : [$0] }
+        return String(String.UnicodeScalarView([mark] + escaped + [mark]))
+    }
+}

@@ -1,0 +1,135 @@
+import DqliteEngine
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+
+/// The log and the databases of a stopped node, as far as they can be read. Nothing here changes a file, and all
+/// methods block on disk I/O.
+///
+/// It keeps the checksums of the pages in the log, but no pages.
+struct StoredData {
+    /// An entry that changes a database.
+    struct Change {
+        let index: LogIndex
+        /// The position of the entry's run in the log.
+        let run: Int
+        let leavesBlank: Bool
+        /// The size of the database in pages, or `nil` if the entry does not write page 1.
+        var size: Int?
+        var pages: [(number: UInt32, checksum: UInt32)] = []
+    }
+
+    let log: LogRemains
+    let logPath: String
+    private(set) var databasesPath: String
+    let checksumsPath: String
+    /// Whether the files belong to a snapshot whose installation was interrupted. The log does not apply to them.
+    private(set) var isSnapshot = false
+    private(set) var checkpoints: [DatabaseKey: CheckpointProgress]
+    private(set) var changes: [DatabaseKey: [Change]] = [:]
+    /// Problems that belong neither to the log nor to a single database.
+    private(set) var problems: [String] = []
+    /// The names of the files among the databases.
+    private(set) var files: [DatabaseKey] = []
+
+    /// - Parameters:
+    ///   - path: Returns the path of `log`, `databases`, or `checksums`.
+    ///   - directory: The directory in which to look for an interrupted installation.
+    init(path: (String) -> String, directory: DataDirectory?) throws {
+        (self.logPath, self.databasesPath, self.checksumsPath) = (path("log"), path("databases"), path("checksums"))
+        self.log = try LogRemains(directory: self.logPath)
+        self.checkpoints = self.log.checkpoints
+        do throws(SnapshotError) {
+            if let directory { try self.useSnapshot(in: directory) }
+        } catch {
+            self.problems.append(error.message)
+        }
+        do throws(SnapshotError) {
+            if try SnapshotFiles.exists(self.databasesPath) {
+                self.files = try SnapshotFiles.textNames(in: self.databasesPath)
+                    .filter { (try? Engine.checkFileName($0)) != nil }.map { DatabaseKey($0) }
+            }
+        } catch {
+            self.problems.append(error.message)
+        }
+        for run in self.log.runs.indices where !self.isSnapshot { try self.readChanges(in: run) }
+    }
+
+    /// The index of the last readable entry.
+    var lastIndex: LogIndex { self.log.runs.last?.lastIndex ?? .zero }
+
+    /// The databases that have a file, a checkpoint record, or entries.
+    var databases: [DatabaseKey] { Set(self.files + self.checkpoints.keys + self.changes.keys).sorted() }
+
+    private mutating func useSnapshot(in directory: DataDirectory) throws(SnapshotError) {
+        guard let snapshot = try SnapshotInstallation.unfinished(in: directory) else { return }
+        let index = snapshot.metadata.index
+        guard index > self.lastIndex || (index == self.lastIndex && index == self.log.runs.last?.previousIndex) else {
+            return
+        }
+        self.isSnapshot = true
+        let received = directory.installing + SnapshotInstallation.files
+        if try SnapshotFiles.exists(received) { self.databasesPath = received }
+        self.checkpoints = [:]
+        for database in snapshot.databases {
+            self.checkpoints[DatabaseKey(database.name)] = CheckpointProgress(
+                intent: max(database.intent, index), done: index, needsFile: true, digest: database.digest)
+        }
+    }
+
+    private mutating func readChanges(in position: Int) throws {
+        let run = self.log.runs[position]
+        var index = run.previousIndex
+        while index < run.lastIndex {
+            for entry in try self.log.entries(in: index.next...run.lastIndex, of: run, maximumSize: 4 << 20) {
+                index = entry.index
+                guard entry.isApplicable else {
+                    throw DqliteNodeError.newer(.dataDirectory, "entry \(index) was written by a newer version")
+                }
+                guard let (database, leavesBlank) = entry.change else { continue }
+                var change = Change(index: index, run: position, leavesBlank: leavesBlank)
+                entry.forEachPage { number, page in
+                    if number == 1 { change.size = PageFile.pageCount(in: page) }
+                    change.pages.append((UInt32(number), PageChecksums.checksum(of: page, number: number)))
+                }
+                self.changes[database, default: []].append(change)
+            }
+        }
+    }
+
+    func entry(of change: Change) throws -> Entry {
+        try self.log.entries(in: change.index...change.index, of: self.log.runs[change.run], maximumSize: 0)[0]
+    }
+}
+
+extension PageChecksums {
+    static func checksum(of page: [UInt8], number: Int) -> UInt32 {
+        page.withUnsafeBytes { Self.checksum(of: $0, number: UInt32(number)) }
+    }
+
+    /// Changes the checksums as the entries change the pages.
+    func applying(_ changes: some Sequence<StoredData.Change>) -> PageChecksums {
+        var result = self
+        for change in changes {
+            let growth = (change.size ?? result.values.count) - result.values.count
+            // The checksum of a page of zeros is zero.
+            if growth > 0 {
+                result.values += repeatElement(0, count: growth)
+            } else {
+                result.values.removeLast(-growth)
+            }
+            for (number, checksum) in change.pages where number <= result.values.count {
+                result.values[Int(number) - 1] = checksum
+            }
+        }
+        return result
+    }
+}
+
+extension String {
+    /// The text without control characters, which the names of files and tables can contain.
+    var printable: String {
+        String(
+            String.UnicodeScalarView(self.unicodeScalars.map { $0.properties.generalCategory == .control ? "?" : $0 }))
+    }
+}
