@@ -18,7 +18,7 @@ package struct RowSalvage {
     private let output: PlainDatabase
     private var objects: [Object] = []
     private var hasWholeSchema = true
-    /// What each incomplete table lacks, by its lowercase name.
+    /// The line of the report for each incomplete table, by its lowercase name.
     private var incomplete: [String: String] = [:]
     private var losses: [String] = []
 

@@ -63,15 +63,16 @@ package struct DirectorySalvage {
 
     /// Returns the current data, and the data that the node has moved aside, as far as they contain databases.
     private static func sources(in directory: DataDirectory) throws -> [StoredData] {
-        let (path, aside) = (directory.path + "/", directory.path + "/damaged/")
-        func exists(_ path: String) -> Bool { (try? SnapshotFiles.exists(path)) ?? true }
-        let moved = ["log", "databases", "checksums"].filter { exists(aside + $0) }
-        // If the node has stopped while it was moving the parts, it has not created new ones.
-        let isSplit = !moved.isEmpty && !moved.contains { exists(path + $0) }
-        var sources = [
-            try StoredData(path: { (isSplit && moved.contains($0) ? aside : path) + $0 }, directory: directory)
-        ]
-        if !moved.isEmpty, !isSplit { sources.append(try StoredData(path: { aside + $0 }, directory: nil)) }
+        // If the node has stopped while it was moving its files aside, each part is in one of two places.
+        func path(of part: String) -> String {
+            let moved = directory.moving + "/" + part
+            return (try? SnapshotFiles.exists(moved)) == true ? moved : directory.path + "/" + part
+        }
+        var sources = [try StoredData(path: path, directory: directory)]
+        if directory.isRepairing {
+            let aside = try DataDirectory(reading: directory.damaged)
+            sources.append(try StoredData(path: { aside.path + "/" + $0 }, directory: aside))
+        }
         return sources.filter { !$0.databases.isEmpty }
     }
 

@@ -36,9 +36,14 @@ package struct DirectoryVerification: Sendable {
         if try SnapshotFiles.exists(directory.log) || !data.files.isEmpty {
             self.problems += data.log.problems.map { data.describe($0) }
         }
+        do throws(DqliteNodeError) {
+            if self.problems.isEmpty { try directory.checkLogExists() }
+        } catch {
+            self.add(error)
+        }
         self.problems += data.problems
         for key in data.databases { try self.check(StoredDatabase(key, in: data)) }
-        if try SnapshotFiles.exists(directory.path + "/damaged") {
+        if try SnapshotFiles.exists(directory.damaged) {
             self.notes.append("\(path)/damaged has the files that the node is replacing; they were not checked")
         }
         (self.problems, self.notes) = (self.problems.map(\.printable), self.notes.map(\.printable))
@@ -50,9 +55,11 @@ package struct DirectoryVerification: Sendable {
             guard try directory.identity() == nil, !directory.isJustRecovered else { return }
             self.problems.append("\(directory.identityPath) is missing")
         } catch {
-            self.problems.append(String(error.message.split(separator: "; delete nothing")[0]))
+            self.add(error)
         }
     }
+
+    private mutating func add(_ error: DqliteNodeError) { self.problems.append(error.damage ?? error.message) }
 
     private mutating func check(_ database: StoredDatabase) throws {
         let (progress, path, data) = (database.progress, database.path, database.data)
@@ -64,7 +71,7 @@ package struct DirectoryVerification: Sendable {
         guard database.hasContent || progress.needsFile else { return }
         let hasRedo = data.hasEntries(after: progress.done, through: progress.intent)
         guard database.record != nil else {
-            guard data.log.hasEnd || data.log.runs.isEmpty else { return self.cannotCheck(path) }
+            guard data.log.hasEnd else { return self.cannotCheck(path) }
             return self.problems.append("\(path) was not written by this node, whose log does not know it")
         }
         self.pageCount += database.found.values.count
@@ -124,8 +131,8 @@ extension StoredData {
 
     /// Returns the run that has all entries that a database needs after an index, or `nil` if the next one is lost.
     ///
-    /// - Parameter isCheckpointed: Whether the database file had reached the index. The log then keeps all later entries
-    ///   of the database, so it has removed only entries of other databases.
+    /// - Parameter isCheckpointed: Whether the database file had reached the index. The log then keeps all later
+    ///   entries of the database, so it has removed only entries of other databases.
     func run(after index: LogIndex, isCheckpointed: Bool) -> LogRemains.Run? {
         guard !self.isSnapshot, let first = self.log.runs.first else { return nil }
         if index < first.previousIndex { return isCheckpointed && self.log.hasStart ? first : nil }
@@ -141,7 +148,7 @@ extension DataDirectory {
     /// Opens a directory only for reading, if it contains any files of a node.
     convenience init(examining path: String) throws {
         guard
-            try ["identity", "log", "databases", "damaged"].contains(where: {
+            try ["identity", "log", "databases", "damaged", "damaged-moving"].contains(where: {
                 try SnapshotFiles.exists(path + "/" + $0)
             })
         else { throw DqliteNodeError(.dataDirectory, "\(path) is not the data directory of a node") }

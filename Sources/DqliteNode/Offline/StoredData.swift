@@ -35,12 +35,12 @@ struct StoredData {
     /// - Parameters:
     ///   - path: Returns the path of `log`, `databases`, or `checksums`.
     ///   - directory: The directory in which to look for an interrupted installation.
-    init(path: (String) -> String, directory: DataDirectory?) throws {
+    init(path: (String) -> String, directory: DataDirectory) throws {
         (self.logPath, self.databasesPath, self.checksumsPath) = (path("log"), path("databases"), path("checksums"))
         self.log = try LogRemains(directory: self.logPath)
         self.checkpoints = self.log.checkpoints
         do throws(SnapshotError) {
-            if let directory { try self.useSnapshot(in: directory) }
+            try self.useSnapshot(in: directory)
         } catch {
             self.problems.append(error.message)
         }

@@ -11,7 +11,7 @@ import DqliteProtocol
 /// Empties the directory for a fresh copy, and keeps the old files until the node has received it (rule 45).
 extension DataDirectory {
     /// The path of the old files while they are being moved. A start finishes the move.
-    private var moving: String { self.path + "/damaged-moving" }
+    var moving: String { self.path + "/damaged-moving" }
     /// The path of the old files until the repair is finished.
     var damaged: String { self.path + "/damaged" }
     /// An empty file among the old ones, which says that they must be kept after the repair.

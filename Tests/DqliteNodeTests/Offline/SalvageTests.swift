@@ -116,7 +116,7 @@ struct SalvageTests {
         }
     }
 
-    @Test(arguments: ["page", "page and checksums", "file", "identity", "first entries", "moved aside"])
+    @Test(arguments: ["page", "page and checksums", "file", "identity", "first entries", "moved aside", "half moved"])
     func logAndFileCompleteEachOther(_ loss: String) async throws {
         try await StoppedNode.with(logged: [VerificationTests.table]) { node in
             try await node.runAndCrash(["DELETE FROM t WHERE id % 50 = 0 AND id > 300", VerificationTests.fill])
@@ -125,6 +125,11 @@ struct SalvageTests {
             if loss == "file" { try node.remove("databases/test") }
             if loss == "identity" { try node.write([], to: "identity") }
             if loss == "first entries" { try node.flip("log/segment-0000000000000001", at: 3000) }
+            if loss == "half moved" {
+                let moving = node.directory + "/damaged-moving"
+                try FileManager.default.createDirectory(atPath: moving, withIntermediateDirectories: false)
+                try FileManager.default.moveItem(atPath: node.directory + "/log", toPath: moving + "/log")
+            }
             if loss == "moved aside" {
                 let aside = node.directory + "/damaged/"
                 try FileManager.default.createDirectory(atPath: aside, withIntermediateDirectories: false)
