@@ -225,7 +225,7 @@ let package = Package(
         .executableTarget(
             name: "torture",
             dependencies: [
-                "Dqlite", "DqliteFraming", "DqliteProtocol", "NodeProcess", "TestSupport", "TortureChecks",
+                "CSQLite", "Dqlite", "DqliteFraming", "DqliteProtocol", "NodeProcess", "TestSupport", "TortureChecks",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -239,7 +239,8 @@ let package = Package(
         .testTarget(
             name: "TortureTests",
             dependencies: [
-                "TestSupport", "TortureChecks", "torture", .product(name: "NIOCore", package: "swift-nio"),
+                "NodeProcess", "TestSupport", "TortureChecks", "torture",
+                .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
             swiftSettings: settings),

@@ -15,7 +15,7 @@ struct CrashTest: AsyncParsableCommand {
         discussion: """
             After each kill, the node restarts. Every acknowledged transaction must exist, no transaction may exist \
             partially, and PRAGMA integrity_check must succeed. At the end, the node stops, and its database files \
-            must be equal to a replay of its whole log.
+            must be equal to a replay of its whole log. The node must never report damage.
             """)
 
     @Option(help: "The number of kills.") var kills = 200
@@ -47,11 +47,13 @@ struct CrashTest: AsyncParsableCommand {
                 throw ExitCode.failure
             }
             print("FAILED: \(error)")
+            let lines = trial.errorText.split(separator: "\n").suffix(20)
+            if !lines.isEmpty { print("The node's last output:\n\(lines.joined(separator: "\n"))") }
             print("Run it again with: \(command)")
             print("The exact times of the kills vary, so the failure may not occur every time.")
             throw ExitCode.failure
         }
-        print("No transaction was lost or damaged after \(self.kills) kills (\(began.duration(to: .now))).")
+        print("No loss, damage, or false alarm after \(self.kills) kills (\(began.duration(to: .now))).")
     }
 }
 
@@ -87,7 +89,26 @@ final class CrashTrial {
     private var archiveArguments: [String] { ["--log-archive", self.archive.path(percentEncoded: false)] }
 
     private func start() throws -> ServerProcess {
-        try .node(on: self.data, self.archiveArguments)
+        do {
+            return try ServerProcess(
+                ServerProcess.binaries.appending(path: "dqlite"),
+                ServerProcess.nodeArguments(on: self.data) + self.archiveArguments, errors: self.errors)
+        } catch is ServerProcess.NotReady {
+            throw CheckFailure(problems: ["the node did not start"])
+        }
+    }
+
+    /// The standard error of all processes.
+    private var errors: URL { self.directory.appending(path: "errors") }
+    var errorText: String { String(decoding: (try? Data(contentsOf: self.errors)) ?? Data(), as: UTF8.self) }
+
+    /// Throws an error if the node has mistaken the traces of a kill for damage.
+    private func checkForAlarms() throws {
+        var alarms = DamageAlarms.lines(in: self.errorText)
+        if DamageAlarms.isReplacingData(in: self.data.path(percentEncoded: false)) {
+            alarms.append("the node has moved its files into the folder damaged")
+        }
+        if !alarms.isEmpty { throw CheckFailure(problems: alarms.map { "false alarm: " + $0 }) }
     }
 
     /// Starts the node, checks its databases, lets the workers write, and kills the node.
@@ -102,6 +123,7 @@ final class CrashTrial {
         try await self.check(port: node.port)
         let delay = Duration.milliseconds(self.random.below(10) == 0 ? 800 : 10 + self.random.below(250))
         await Self.write(self.workers, node, for: delay)
+        try self.checkForAlarms()
     }
 
     private static func write(_ workers: [Worker], _ node: ServerProcess, for delay: Duration) async {
@@ -119,6 +141,9 @@ final class CrashTrial {
         process.executableURL = ServerProcess.binaries.appending(path: "dqlite")
         process.arguments = ServerProcess.nodeArguments(on: self.data) + self.archiveArguments
         process.standardOutput = FileHandle.nullDevice
+        let descriptor = open(self.errors.path(percentEncoded: false), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw CocoaError(.fileWriteUnknown) }
+        process.standardError = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
         try process.run()
         try? await Task.sleep(for: delay)
         kill(process.processIdentifier, SIGKILL)
@@ -179,6 +204,7 @@ final class CrashTrial {
         try await self.check(port: node.port)
         let status = node.stop()
         guard status == 0 else { throw CheckFailure(problems: ["the node exited with status \(status) after SIGTERM"]) }
+        try self.checkForAlarms()
         let (files, entries) = try Replay.databases(
             of: [self.archive, self.data.appending(path: "log")], scratch: self.directory.appending(path: "replay"))
         var problems: [String] = []

@@ -16,16 +16,24 @@ final class FaultInjector: Sendable {
         var injected: [(at: Duration, fault: Fault)] = []
         /// For each node, the number of current faults that keep it down.
         var down: [Int: Int] = [:]
+        var damages: [DamageOutcome: Int] = [:]
+        var notes: [String] = []
     }
 
-    private let nodes: [TortureNode]
+    let nodes: [TortureNode]
     private let routes: RouteTable
     private let client: DqliteClient
-    private let run: RunState
+    let run: RunState
     private let state = Mutex(State())
     private let isVerbose: Bool
+    /// Whether the nodes skip the verification of their files, and therefore never heal.
+    let hasPlantedDefect: Bool
 
-    init(nodes: [TortureNode], routes: RouteTable, client: DqliteClient, run: RunState, isVerbose: Bool) {
+    init(
+        nodes: [TortureNode], routes: RouteTable, client: DqliteClient, run: RunState, isVerbose: Bool,
+        hasPlantedDefect: Bool
+    ) {
+        self.hasPlantedDefect = hasPlantedDefect
         self.nodes = nodes
         self.routes = routes
         self.client = client
@@ -35,6 +43,17 @@ final class FaultInjector: Sendable {
 
     /// The injected faults, with their times.
     var faults: [(at: Duration, fault: Fault)] { self.state.withLock { $0.injected } }
+
+    /// The number of damages for each outcome.
+    var damages: [DamageOutcome: Int] { self.state.withLock { $0.damages } }
+    /// The details of the faults, with their times.
+    var notes: [String] { self.state.withLock { $0.notes } }
+
+    func note(_ text: String) {
+        let line = "\(self.run.clock.now.text) \(text)"
+        self.state.withLock { $0.notes.append(line) }
+        if self.isVerbose { printLine(line) }
+    }
 
     /// Injects the faults of a plan until the given time.
     func run(_ plan: FaultPlan, until end: Duration) async {
@@ -52,6 +71,7 @@ final class FaultInjector: Sendable {
     func restartExitedNodes() async {
         while !Task.isCancelled {
             for (index, node) in self.nodes.enumerated() {
+                await node.watchForReplacement()
                 guard let reason = await node.unexpectedExit() else { continue }
                 if !reason.isEmpty { self.run.report(Violation(.node, reason)) }
                 if self.state.withLock({ $0.down[index, default: 0] == 0 }) { await self.start([index]) }
@@ -81,7 +101,22 @@ final class FaultInjector: Sendable {
         }
     }
 
-    private func leader() async -> Int? {
+    /// Shuts down a node cleanly.
+    func stop(_ index: Int) async {
+        do {
+            try await self.nodes[index].stop()
+        } catch {
+            self.run.report(Violation(.node, "\(error)"))
+        }
+    }
+
+    func transferLeadership(to target: UInt64?) async throws {
+        try await self.client.withConnection(options: .init(timeout: .seconds(2))) { connection in
+            try await connection.transferLeadership(to: target, options: .init(timeout: .seconds(5)))
+        }
+    }
+
+    func leader() async -> Int? {
         let leader = try? await self.client.withConnection(options: .init(timeout: .seconds(2))) { connection in
             try await connection.leader(options: .init(timeout: .seconds(1)))
         }
@@ -103,15 +138,7 @@ final class FaultInjector: Sendable {
         case .restart(let target):
             await self.keepDown(nodes(target)) {
                 await withTaskGroup(of: Void.self) { group in
-                    for index in nodes(target) {
-                        group.addTask {
-                            do {
-                                try await self.nodes[index].stop()
-                            } catch {
-                                self.run.report(Violation(.node, "\(error)"))
-                            }
-                        }
-                    }
+                    for index in nodes(target) { group.addTask { await self.stop(index) } }
                 }
             }
         case .stop(let target, let lasting):
@@ -125,9 +152,7 @@ final class FaultInjector: Sendable {
             let voters = self.nodes.indices.filter { $0 != leader }.map { UInt64($0 + 1) }
             let target = voters.isEmpty || now.components.seconds.isMultiple(of: 2) ? nil : voters[0]
             do {
-                try await self.client.withConnection(options: .init(timeout: .seconds(2))) { connection in
-                    try await connection.transferLeadership(to: target, options: .init(timeout: .seconds(5)))
-                }
+                try await self.transferLeadership(to: target)
             } catch {
                 self.run.countError(error)
             }
@@ -156,12 +181,17 @@ final class FaultInjector: Sendable {
         case .wipe(let target, let down):
             // Wipe a node only while all nodes are voters. If a second node lost its disk before the first one had
             // caught up, acknowledged writes could be lost.
-            guard let index = nodes(target).first, await self.allVote() else { return }
+            guard let index = nodes(target).first, await self.mayLoseData() else { return }
             await self.keepDown([index]) {
                 await self.nodes[index].wipe()
                 await pause(down)
             }
             await self.waitForReplacement(of: index)
+        case .damage(let target, let damage):
+            guard let index = nodes(target).first, await self.mayLoseData() else { return }
+            let outcome = await self.inject(damage, into: index)
+            self.state.withLock { $0.damages[outcome, default: 0] += 1 }
+            self.note("node \(index + 1): \(outcome.rawValue)")
         case .disk(let target, let lasting):
             for index in nodes(target) { await self.nodes[index].fillDisk() }
             await pause(lasting)
@@ -169,7 +199,10 @@ final class FaultInjector: Sendable {
         }
     }
 
-    private func allVote() async -> Bool {
+    /// Whether all nodes have their data.
+    private func mayLoseData() async -> Bool { self.damages[.unhealed] == nil ? await self.allVote() : false }
+
+    func allVote() async -> Bool {
         let servers = try? await self.client.withConnection(options: .init(timeout: .seconds(2))) { connection in
             try await connection.cluster(options: .init(timeout: .seconds(1)))
         }
@@ -192,7 +225,7 @@ final class FaultInjector: Sendable {
 
     /// Keeps nodes down while a closure runs, and then starts them. If several faults keep a node down, it starts when
     /// the last of them ends.
-    private func keepDown(_ nodes: [Int], _ body: () async -> Void) async {
+    func keepDown(_ nodes: [Int], _ body: () async -> Void) async {
         self.state.withLock { state in
             for index in nodes { state.down[index, default: 0] += 1 }
         }

@@ -15,6 +15,7 @@ final class RunState: Sendable {
         var acknowledgments: [Duration] = []
         var errors: [String: Int] = [:]
         var violations: [Violation] = []
+        var backups = 0
         var isOver = false
     }
 
@@ -51,9 +52,12 @@ final class RunState: Sendable {
         self.state.withLock { $0.errors[name, default: 0] += 1 }
     }
 
+    func countBackup() { self.state.withLock { $0.backups += 1 } }
+
     func report(_ violation: Violation) { self.state.withLock { $0.violations.append(violation) } }
 
     var acknowledgments: [Duration] { self.state.withLock { $0.acknowledgments } }
+    var backups: Int { self.state.withLock { $0.backups } }
     var errors: [String: Int] { self.state.withLock { $0.errors } }
     var violations: [Violation] { self.state.withLock { $0.violations } }
 

@@ -26,6 +26,12 @@ struct Report: Sendable {
     var fullDisks: Int
     /// The effects of the hostile client, or `nil` if there was none.
     var hostility: Hostility?
+    /// The number of damages for each outcome.
+    var damages: [DamageOutcome: Int] = [:]
+    /// The details of the faults.
+    var notes: [String] = []
+    /// The number of backups that were saved and checked.
+    var backups = 0
 
     /// The lines of the summary that show the longest times without an acknowledged write after a fault, for all faults
     /// and for each kind.
@@ -66,6 +72,11 @@ struct Report: Sendable {
         lines.append("faults: \(self.faults.count)")
         lines += self.gaps
         lines.append("full disks that nodes noticed: \(self.fullDisks)")
+        let damages = DamageOutcome.allCases.compactMap { outcome in
+            self.damages[outcome].map { "\($0) \(outcome.rawValue)" }
+        }
+        if !damages.isEmpty { lines.append("damages: \(damages.joined(separator: ", "))") }
+        if self.backups > 0 { lines.append("checked backups: \(self.backups)") }
         if !self.errors.isEmpty { lines.append("errors that clients received:") }
         for (name, count) in self.errors.sorted(by: { ($1.value, $0.key) < ($0.value, $1.key) }) {
             lines.append("  \(count) × \(name)")
@@ -79,7 +90,7 @@ struct Report: Sendable {
     /// Writes all violations, faults, and operations to a file.
     func write(to file: URL) throws {
         var lines = self.violations.map(\.description) + [""]
-        lines += self.faults.map { "\($0.at.text) \($0.fault)" }
+        lines += self.faults.map { "\($0.at.text) \($0.fault)" } + self.notes
         for workload in self.workloads {
             lines += ["", workload.database]
             lines += workload.history

@@ -13,7 +13,7 @@ struct Torture: AsyncParsableCommand {
             connections. Clients append to lists, transfer money, and add to sets. All responses must be strictly \
             serializable, and at the end, all nodes must have equal database files. One more client tries to stall, \
             crash, or fill the nodes. Some nodes are embedded in a program with clients of its own, which do not use \
-            sockets.
+            sockets. Nodes whose files are damaged must heal, and no other node may report damage.
             """,
         subcommands: [NodeWithClients.self])
 
@@ -24,8 +24,12 @@ struct Torture: AsyncParsableCommand {
     var clients = 4
     @Option(
         help: "The kinds of faults, separated by commas, or `none`. The default is \(Self.kindNames).",
-        transform: Self.kinds)
+        transform: { $0 == "none" ? [] : try Self.list($0, of: "kind") as Set<Fault.Kind> })
     var faults = Set(Fault.Kind.allCases)
+    @Option(
+        help: "The ways to damage files, separated by commas. The default is \(Self.names(Damage.Way.allCases)).",
+        transform: { try Self.list($0, of: "way") as Set<Damage.Way> })
+    var damage = Set(Damage.Way.allCases)
     @Flag(help: "Omit the client that tries to stall, crash, or fill the nodes.") var withoutHostileClient = false
     @Option(help: "The folder for the history of a failed run.") var output = "."
     @Flag(help: "Print each fault.") var verbose = false
@@ -33,6 +37,12 @@ struct Torture: AsyncParsableCommand {
     @Flag(help: "Keep the nodes' directories and logs.") var keep = false
     @Flag(help: "Test the checks: record writes that never happened. The run fails if the checks work.")
     var plantLostWrite = false
+    @Flag(
+        help: """
+            Test the checks: let the nodes skip the verification of their files, which needs a build with the trait \
+            PlantedDefects. The run fails if the checks work.
+            """)
+    var plantDefect = false
     @Option(
         help: """
             A folder with the released programs `dqlite` and `torture`. Upgrade and roll back a cluster of these, \
@@ -41,7 +51,11 @@ struct Torture: AsyncParsableCommand {
         transform: { Programs(folder: URL(filePath: $0)) })
     var upgradeFrom: Programs?
 
-    private static var kindNames: String { Fault.Kind.allCases.map(\.rawValue).joined(separator: ",") }
+    private static var kindNames: String { Self.names(Fault.Kind.allCases) }
+
+    private static func names(_ values: [some RawRepresentable<String>]) -> String {
+        values.map(\.rawValue).joined(separator: ",")
+    }
 
     func validate() throws {
         guard self.minutes > 0 else { throw ValidationError("--minutes must be greater than 0") }
@@ -52,37 +66,43 @@ struct Torture: AsyncParsableCommand {
         }
     }
 
-    private static func kinds(_ text: String) throws -> Set<Fault.Kind> {
-        if text == "none" { return [] }
-        return Set(
-            try text.split(separator: ",").map { name in
-                guard let kind = Fault.Kind(rawValue: String(name)) else {
-                    throw ValidationError("unknown kind of fault \"\(name)\"; the kinds are \(Self.kindNames)")
+    private static func list<Value: RawRepresentable<String> & CaseIterable & Hashable>(
+        _ text: String, of noun: String
+    ) throws -> Set<Value> {
+        Set(
+            try text.components(separatedBy: ",").map { name in
+                guard let value = Value(rawValue: name) else {
+                    throw ValidationError("unknown \(noun) \"\(name)\"; use \(Self.names(Array(Value.allCases)))")
                 }
-                return kind
+                return value
             })
     }
 
     /// The command that repeats this run.
     private var command: String {
         if self.upgradeFrom != nil { return "scripts/test-upgrade --seed \(self.seed) --clients \(self.clients)" }
-        let names = Fault.Kind.allCases.filter(self.faults.contains).map(\.rawValue).joined(separator: ",")
+        if self.plantDefect { return "scripts/torture --defect --seed \(self.seed)" }
+        let names = Self.names(Fault.Kind.allCases.filter(self.faults.contains))
+        let ways = Damage.Way.allCases.filter(self.damage.contains)
         return "scripts/torture --minutes \(self.minutes) --seed \(self.seed) --nodes \(self.nodes) "
             + "--clients \(self.clients) --faults \(names.isEmpty ? "none" : names)"
+            + (ways == Damage.Way.allCases ? "" : " --damage \(Self.names(ways))")
             + (self.withoutHostileClient ? " --without-hostile-client" : "")
     }
 
     func run() async throws {
         let (command, isUpgrade) = (self.command, self.upgradeFrom != nil)
         printLine(command)
+        if self.plantDefect { setenv("DQLITE_PLANTED_DEFECT", "skips-verification", 1) }
         let directory = FileManager.default.temporaryDirectory.appending(path: "torture-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         let run = try TortureRun(
             settings: .init(
                 duration: .seconds(self.minutes * 60), seed: self.seed, nodes: self.nodes, clients: self.clients,
-                faults: isUpgrade ? [] : self.faults, hasHostileClient: !self.withoutHostileClient && !isUpgrade,
+                faults: isUpgrade ? [] : self.faults, ways: self.damage,
+                hasHostileClient: !self.withoutHostileClient && !isUpgrade,
                 isVerbose: self.verbose, logLevel: self.logLevel, plantsLostWrites: self.plantLostWrite,
-                released: self.upgradeFrom),
+                hasPlantedDefect: self.plantDefect, released: self.upgradeFrom),
             directory: directory)
         let report: Report
         do {

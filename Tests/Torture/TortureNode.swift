@@ -1,4 +1,5 @@
 import Foundation
+import NodeProcess
 import TestSupport
 import TortureChecks
 
@@ -37,6 +38,13 @@ actor TortureNode {
     private var stopping: ChildProcess?
     /// Whether the node's disk is full. In that case, the node may exit with an error.
     private var isDiskFull = false
+    /// Whether the next process is told that its directory was restored.
+    private var isRestored = false
+    /// Whether the node's files may be damaged.
+    private var expectsAlarms = false
+    /// The number of alarms in the log that were already judged.
+    private var judgedAlarms = 0
+    private var unexpectedAlarms: [String] = []
 
     struct Failure: Error, CustomStringConvertible { var description: String }
 
@@ -53,6 +61,8 @@ actor TortureNode {
     nonisolated var name: String { "node \(self.number + 1)" }
     nonisolated var log: String { self.directory + ".log" }
     nonisolated var dataDirectory: String { self.directory + "/data" }
+    /// The path of an older copy of the data directory.
+    nonisolated var olderCopy: String { self.directory + ".older" }
     /// The address at which clients and other nodes reach this node.
     nonisolated var address: String { "127.0.0.1:\(self.proxy.port)" }
 
@@ -86,8 +96,9 @@ actor TortureNode {
     private func startProcess() throws -> ChildProcess {
         self.starts += 1
         let hasClients = self.nextHasClients.take() ?? (self.number + self.starts).isMultiple(of: 2)
-        guard self.mayHaveClients, hasClients else {
-            let arguments = self.arguments(dataDirectory: self.dataDirectory)
+        defer { self.isRestored = false }
+        guard self.mayHaveClients, hasClients, !self.isRestored else {
+            let arguments = self.arguments(dataDirectory: self.dataDirectory) + (self.isRestored ? ["--restored"] : [])
             return try ChildProcess(self.programs.dqlite, arguments, output: self.log)
         }
         let journal = "\(self.directory).\(self.starts)."
@@ -171,9 +182,64 @@ actor TortureNode {
 
     /// Kills the process, and removes its data.
     func wipe() async {
+        await self.killAllProcesses()
+        try? FileManager.default.removeItem(atPath: self.dataDirectory)
+    }
+
+    /// Kills the process, and one that is still stopping.
+    func killAllProcesses() async {
         await self.kill()
         await self.stopping?.kill()
-        try? FileManager.default.removeItem(atPath: self.dataDirectory)
+    }
+
+    /// Replaces ``olderCopy`` with the files that a crash would leave now. Returns `false` if that fails.
+    func copyDirectory() async -> Bool {
+        let (directory, copy) = (self.dataDirectory, self.olderCopy)
+        let process = self.suspend()
+        defer { process?.signal(SIGCONT) }
+        // The signal does not stop the threads immediately.
+        await pause(.milliseconds(50))
+        return await onOwnThread {
+            try? FileManager.default.removeItem(atPath: copy)
+            if (try? FileManager.default.copyItem(atPath: directory, toPath: copy)) != nil { return true }
+            try? FileManager.default.removeItem(atPath: copy)
+            return false
+        }
+    }
+
+    func startNextAsRestored() { self.isRestored = true }
+
+    /// Allows the node to report damage from now on.
+    func expectAlarms() {
+        self.judgeAlarms()
+        self.expectsAlarms = true
+    }
+
+    /// Returns `true` if the node has reported damage since ``expectAlarms()``.
+    func endExpectingAlarms() -> Bool {
+        let before = self.judgedAlarms
+        self.judgeAlarms()
+        self.expectsAlarms = false
+        return self.judgedAlarms > before
+    }
+
+    /// Notes if the node replaces its data although it is intact.
+    func watchForReplacement() {
+        let alarm = "it has moved its files into the folder damaged"
+        guard !self.expectsAlarms, DamageAlarms.isReplacingData(in: self.dataDirectory) else { return }
+        if !self.unexpectedAlarms.contains(alarm) { self.unexpectedAlarms.append(alarm) }
+    }
+
+    /// Returns the alarms that the node has raised while its files were intact.
+    func falseAlarms() -> [Violation] {
+        self.judgeAlarms()
+        return self.unexpectedAlarms.map { Violation(.alarm, "\(self.name) was not damaged, but: \($0)") }
+    }
+
+    private func judgeAlarms() {
+        let alarms = DamageAlarms.lines(in: self.logText)
+        if !self.expectsAlarms { self.unexpectedAlarms += alarms.dropFirst(self.judgedAlarms) }
+        self.judgedAlarms = alarms.count
     }
 
     /// The ID of the data directory, in the format of the log messages, or `nil` if the directory has no ID.

@@ -12,10 +12,13 @@ struct TortureRun {
         var nodes: Int
         var clients: Int
         var faults: Set<Fault.Kind>
+        var ways: Set<Damage.Way>
         var hasHostileClient: Bool
         var isVerbose: Bool
         var logLevel: String
         var plantsLostWrites: Bool
+        /// Whether the nodes skip the verification of their files.
+        var hasPlantedDefect: Bool
         /// The programs that create the cluster. If there are any, ``UpgradeScenario`` replaces the random faults.
         var released: Programs?
     }
@@ -91,7 +94,9 @@ struct TortureRun {
         let admin = DqliteClient(
             configuration: self.configuration(nodes, self.workloads[0].database, .protobuf), logger: logger)
         let injector = FaultInjector(
-            nodes: nodes, routes: self.routes, client: admin, run: self.run, isVerbose: settings.isVerbose)
+            nodes: nodes, routes: self.routes, client: admin, run: self.run, isVerbose: settings.isVerbose,
+            hasPlantedDefect: settings.hasPlantedDefect)
+        let backups = settings.faults.contains(.damage) ? self.backupClient(nodes) : nil
         var hostility: Hostility?
         var faults: [(at: Duration, fault: Fault)] = []
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -100,7 +105,8 @@ struct TortureRun {
             defer { group.cancelAll() }
             for workload in self.workloads { try await self.prepare(workload, nodes, logger) }
             try await self.waitForVoters(admin)
-            let plan = FaultPlan(seed: settings.seed, nodes: settings.nodes, kinds: settings.faults)
+            let plan = FaultPlan(
+                seed: settings.seed, nodes: settings.nodes, kinds: settings.faults, ways: settings.ways)
             let end = self.run.clock.now + settings.duration
             try await withThrowingTaskGroup(of: Void.self) { group in
                 defer { self.run.isOver = true }
@@ -114,6 +120,7 @@ struct TortureRun {
                         }
                     }
                 }
+                if let backups { group.addTask { await backups.run(seed: settings.seed) } }
                 if let released = settings.released {
                     let client = self.commandLineClient(released, nodes)
                     group.addTask { await client.run() }
@@ -127,6 +134,8 @@ struct TortureRun {
                     // Without faults, only the hostile client can delay others or unseat the leader.
                     hostility = await self.observe(admin, for: min(settings.duration / 4, .seconds(30)))
                 }
+                // Damage to the first rows would vanish, because later writes replace their pages.
+                if settings.hasPlantedDefect { await pause(settings.duration / 2) }
                 await injector.run(plan, until: end)
                 while self.run.clock.now < end, !Task.isCancelled { await pause(.milliseconds(50)) }
                 await injector.endAllFaults()
@@ -143,6 +152,9 @@ struct TortureRun {
             printLine("Clients in the nodes' processes completed \(acknowledged) operations")
             for workload in self.workloads { try await self.finish(workload, nodes, logger) }
             printLine("The final reads ended \((self.run.clock.now - healed).text) after the last fault")
+            await backups?.finish()
+            // With the defect, the copies never become equal.
+            if settings.hasPlantedDefect { return }
             await Convergence(nodes: nodes, databases: self.workloads.map(\.database), run: self.run).check()
         }
         for node in nodes {
@@ -151,12 +163,14 @@ struct TortureRun {
             } catch {
                 self.run.report(Violation(.node, "\(error)"))
             }
+            for violation in await node.falseAlarms() { self.run.report(violation) }
         }
         if settings.plantsLostWrites { for workload in self.workloads { workload.plantLostWrite() } }
         var fullDisks = 0
         for node in nodes { fullDisks += await node.fullDisks }
         var report = await self.report(faults, fullDisks)
         report.hostility = hostility
+        (report.damages, report.notes, report.backups) = (injector.damages, injector.notes, self.run.backups)
         return report
     }
 
@@ -208,6 +222,13 @@ struct TortureRun {
         CommandLineClient(
             number: self.workloads.count * self.settings.clients + 1, programs: programs, members: nodes.addresses,
             workload: self.workloads.compactMap { $0 as? SetWorkload }[0])
+    }
+
+    private func backupClient(_ nodes: [TortureNode]) -> BackupClient {
+        BackupClient(
+            number: self.workloads.count * self.settings.clients + 2, members: nodes.addresses,
+            workload: self.workloads.compactMap { $0 as? SetWorkload }[0],
+            file: self.directory.appending(path: "backup.db").path(percentEncoded: false))
     }
 
     private func runHostileClient(_ nodes: [TortureNode], _ logger: Logger) async {

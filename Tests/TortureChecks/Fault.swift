@@ -18,6 +18,8 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
     case disk(Target, lasting: Duration)
     /// Kills a node, and restarts it with an empty disk after some time.
     case wipe(Target, down: Duration)
+    /// Damages the files of a node.
+    case damage(Target, Damage)
 
     /// The nodes that a fault affects.
     package enum Target: Hashable, Sendable, CustomStringConvertible {
@@ -40,7 +42,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
 
     /// The kinds of faults, which can be selected on the command line.
     package enum Kind: String, Hashable, Sendable, CaseIterable {
-        case kill, stop, restart, transfer, partition, flap, delay, disk, wipe
+        case kill, stop, restart, transfer, partition, flap, delay, disk, wipe, damage
     }
 
     package var kind: Kind {
@@ -54,6 +56,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
         case .delay: .delay
         case .disk: .disk
         case .wipe: .wipe
+        case .damage: .damage
         }
     }
 
@@ -67,6 +70,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
         case .flap(let partition, let every, let lasting): "\(partition) every \(every.text) for \(lasting.text)"
         case .delay(let target, let by, let lasting): "delay \(target) by \(by.text) for \(lasting.text)"
         case .wipe(let target, let down): "replace the disk of \(target), down for \(down.text)"
+        case .damage(let target, let damage): "damage \(target): \(damage)"
         case .disk(let target, let lasting): "fill the disk of \(target) for \(lasting.text)"
         }
     }

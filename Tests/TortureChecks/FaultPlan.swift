@@ -10,12 +10,20 @@ package struct FaultPlan: Sendable {
 
     private let kinds: [Fault.Kind]
     private let nodes: Int
+    private let damages: [Damage]
+    /// The damages that must occur before any of them is repeated.
+    private var remainingDamages: [Damage] = []
     private var random: SeededRandom
 
-    package init(seed: UInt64, nodes: Int, kinds: Set<Fault.Kind>) {
+    package init(seed: UInt64, nodes: Int, kinds: Set<Fault.Kind>, ways: Set<Damage.Way> = Set(Damage.Way.allCases)) {
         // In a cluster with a single node, use only these faults.
         let alone: Set<Fault.Kind> = [.kill, .stop, .restart, .disk]
-        self.kinds = Fault.Kind.allCases.filter { kinds.contains($0) && (nodes > 1 || alone.contains($0)) }
+        // One of two nodes is no minority.
+        let kinds = nodes > 2 ? kinds : kinds.subtracting([.damage])
+        let possible = Fault.Kind.allCases.filter { kinds.contains($0) && (nodes > 1 || alone.contains($0)) }
+        // Damage has many forms, so choose it more often.
+        self.kinds = possible.flatMap { Array(repeating: $0, count: $0 == .damage ? 5 : 1) }
+        self.damages = Damage.all.filter { ways.contains($0.way) }
         self.nodes = nodes
         self.random = SeededRandom(seed: seed)
     }
@@ -27,9 +35,27 @@ package struct FaultPlan: Sendable {
         // Sometimes, combine two faults.
         if self.random.once(in: 4) {
             let second = self.fault()
-            if second.kind != faults[0].kind { faults.append(second) }
+            if Self.canCombine(faults[0], second), Self.canCombine(second, faults[0]) {
+                faults.append(second)
+            } else if case .damage(_, let unused) = second {
+                self.remainingDamages.append(unused)
+            }
         }
         return Step(faults: faults, pause: .milliseconds(500 + self.random.below(3000)))
+    }
+
+    private static func canCombine(_ first: Fault, _ second: Fault) -> Bool {
+        guard case .damage(_, let damage) = first else { return first.kind != second.kind }
+        return !damage.rollsBack && ![.damage, .wipe, .disk].contains(second.kind)
+    }
+
+    private mutating func damage() -> Damage {
+        if self.remainingDamages.isEmpty { self.remainingDamages = self.damages }
+        var damage = self.remainingDamages.remove(at: self.random.below(self.remainingDamages.count))
+        damage.state = damage.possibleStates[self.random.below(damage.possibleStates.count)]
+        damage.leads = damage.way == .edited || !self.random.once(in: 4)
+        damage.seed = UInt64(self.random.below(1_000_000))
+        return damage
     }
 
     private mutating func fault() -> Fault {
@@ -45,6 +71,7 @@ package struct FaultPlan: Sendable {
         case .delay:
             return .delay(self.target(many: true), by: .milliseconds(1 + self.random.below(150)), lasting: lasting)
         case .wipe: return .wipe(self.target(many: false), down: .milliseconds(self.random.below(3000)))
+        case .damage: return .damage(self.target(many: false), self.damage())
         case .disk:
             // Keep the disk full long enough that the log needs another segment.
             return .disk(self.target(many: true), lasting: .milliseconds(2000 + self.random.below(12000)))

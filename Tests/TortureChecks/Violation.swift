@@ -27,6 +27,8 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case divergence
         /// A node exited unexpectedly, or does not start, stop, or serve clients.
         case node
+        /// A node reports damage although its files are intact.
+        case alarm
     }
 
     package var kind: Kind

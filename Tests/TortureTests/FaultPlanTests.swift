@@ -1,3 +1,4 @@
+import NodeProcess
 import Testing
 import TortureChecks
 
@@ -23,6 +24,37 @@ import TortureChecks
         }
         var empty = FaultPlan(seed: 1, nodes: 1, kinds: [.partition])
         #expect(empty.next() == nil)
+    }
+
+    @Test func everyDamageOccursButNeverBesideAnotherLossOfData() {
+        var plan = FaultPlan(seed: 3, nodes: 3, kinds: Set(Fault.Kind.allCases))
+        var seen: Set<String> = []
+        var states: Set<Damage.State> = []
+        for _ in 0..<200 {
+            let faults = plan.next()?.faults ?? []
+            for case .damage(_, let damage) in faults {
+                seen.insert("\(damage.way) \(damage.file?.rawValue ?? "")")
+                states.insert(damage.state)
+                #expect(faults.count { $0.kind == .damage || $0.kind == .wipe } == 1)
+                #expect(!damage.rollsBack || faults.count == 1)
+            }
+        }
+        // Six ways apply to five kinds of files, and three to one.
+        #expect(seen.count == 6 * 5 + 3 && states.count == 3)
+        var pair = FaultPlan(seed: 3, nodes: 2, kinds: [.damage])
+        #expect(pair.next() == nil)
+    }
+
+    @Test func onlyErrorsAboutDamageAreAlarms() {
+        let alarms = [
+            "2026-01-01T00:00:00+0000 error dqlite: file.path=a [DqliteNode] A database file is damaged",
+            "2026-01-01T00:00:00+0000 error dqlite: [DqliteNode] This copy differs from the others",
+        ]
+        let others = [
+            "2026-01-01T00:00:00+0000 warning dqlite: error=none [DqliteNode] A member is damaged",
+            "2026-01-01T00:00:00+0000 error dqlite: [DqliteNode] Discarded writes that were not replicated", "READY",
+        ]
+        #expect(DamageAlarms.lines(in: (others + alarms).joined(separator: "\n")) == alarms)
     }
 
     @Test func partitionsInterruptExpectedRoutes() {
