@@ -11,13 +11,26 @@ internal import DqliteProtocol
 
 extension PlainDatabase {
     /// Checks a database, and writes a durable copy in the format of a node. Creates no file next to the database.
-    package static func convert(_ file: String, to path: String, interruption: Interruption) throws(EngineError) {
+    ///
+    /// - Returns: The digest of the copy.
+    package static func convert(
+        _ file: String, to path: String, interruption: Interruption
+    ) throws(EngineError) -> UInt64 {
         try Self.read(file, interruption: interruption) { source throws(EngineError) in try source.copy(to: path) }
         try PlainDatabase(path, options: "mode=rw", interruption: interruption).run("PRAGMA journal_mode = WAL")
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         defer { if descriptor >= 0 { close(descriptor) } }
         guard descriptor >= 0, fsync(descriptor) == 0 else {
             throw Self.failure("cannot sync \(path): \(String(cString: strerror(errno)))")
+        }
+        var checksums = PageChecksums(values: [])
+        var page = [UInt8](repeating: 0, count: 4096)
+        while true {
+            let count = pread(descriptor, &page, 4096, off_t(checksums.values.count) * 4096)
+            if count == 0 { return checksums.digest }
+            guard count == 4096, !interruption.isRequested else { throw Self.failure("cannot read the copy \(path)") }
+            let number = UInt32(checksums.values.count + 1)
+            checksums.values.append(page.withUnsafeBytes { PageChecksums.checksum(of: $0, number: number) })
         }
     }
 

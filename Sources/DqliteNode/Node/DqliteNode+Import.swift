@@ -46,6 +46,9 @@ private struct DatabaseImport {
     let configuration: DqliteNodeConfiguration
     let interruption: PlainDatabase.Interruption
 
+    /// A checked file in the format of a node.
+    private typealias Copy = (path: String, digest: UInt64)
+
     private static var inUse: DqliteNodeError {
         DqliteNodeError(.dataDirectory, "the data directory is already in use; import into a new one")
     }
@@ -125,9 +128,9 @@ private struct DatabaseImport {
         try self.staging(in: directory) { try self.install($0, in: directory, log, identity) }
     }
 
-    /// Calls `body` with the path of a checked copy of the database. No node starts in the directory until this
+    /// Calls `body` with a copy of the database. No node starts in the directory until this
     /// returns, even if the process is killed.
-    private func staging(in directory: DataDirectory, _ body: (String) throws -> Void) throws {
+    private func staging(in directory: DataDirectory, _ body: (Copy) throws -> Void) throws {
         // If a killed import has left the folder, only a successful one may let the node start.
         let wasUnfinished = try SnapshotFiles.exists(directory.importing)
         func empty() throws {
@@ -138,9 +141,9 @@ private struct DatabaseImport {
         if wasUnfinished { try empty() } else { try SnapshotFiles.makeDirectory(directory.importing) }
         do {
             try SnapshotFiles.syncDirectory(directory.path)
-            let copy = directory.importing + "/copy"
+            var copy: Copy = (directory.importing + "/copy", 0)
             do throws(EngineError) {
-                try PlainDatabase.convert(self.file, to: copy, interruption: self.interruption)
+                copy.digest = try PlainDatabase.convert(self.file, to: copy.path, interruption: self.interruption)
             } catch {
                 throw DqliteNodeError(.engine, "cannot import \(self.file): \(error.message)")
             }
@@ -156,15 +159,15 @@ private struct DatabaseImport {
     }
 
     /// Moves a file to the databases of a directory, and records it in the log.
-    private func install(_ copy: String, in directory: DataDirectory, _ log: Log, _ identity: NodeIdentity) throws {
+    private func install(_ copy: Copy, in directory: DataDirectory, _ log: Log, _ identity: NodeIdentity) throws {
         let path = directory.databases + "/" + self.name
         if try !SnapshotFiles.exists(directory.databases) { try SnapshotFiles.makeDirectory(directory.databases) }
-        try SnapshotFiles.rename(copy, to: path)
+        try SnapshotFiles.rename(copy.path, to: path)
         do {
             try SnapshotFiles.syncDirectory(directory.databases)
             try SnapshotFiles.syncDirectory(directory.path)
             if log.isPristine { try log.beginWithoutEntries(identity) }
-            try log.endCheckpoint(of: self.name, at: Log.importIndex, needsFile: true)
+            try log.endCheckpoint(of: self.name, at: Log.importIndex, needsFile: true, digest: copy.digest)
         } catch {
             unlink(path)
             throw error

@@ -90,6 +90,18 @@ struct ImportTests {
         }
     }
 
+    @Test func nodeNoticesAChangeBeforeItsFirstStart() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            try PlainSQLite.rows(in: path + "/shop.db", "CREATE TABLE t (a); INSERT INTO t VALUES (100)")
+            #expect(try await Self.run(path + "/shop.db", in: path).status == 0)
+            try PlainSQLite.rows(in: path + "/node/databases/shop", "UPDATE t SET a = 900")
+            let error = await #expect(throws: DqliteNodeError.self) {
+                try await withNode(in: path + "/node") { try await $0.node.backup(database: "shop", to: path + "/b") }
+            }
+            #expect(error?.message.contains("databases/shop") == true)
+        }
+    }
+
     /// Root may write anywhere, so the test also compares the names of the files.
     @Test(arguments: [[], ["-wal"], ["-wal", "-shm"]])
     func readsWALModeFromAReadOnlyPlace(suffixes: [String]) async throws {
