@@ -148,6 +148,34 @@ struct DqliteDatabaseTests {
         (0..<count).map { _ in .hostname("127.0.0.1", port: LoopbackPort.unassigned()) }
     }
 
+    @Test func applicationKeepsWorkingWhileItsCopyIsRepaired() async throws {
+        try await withTemporaryDirectory { path in
+            let addresses = Self.freeAddresses(3)
+            let copies = addresses.indices.map { index in
+                var configuration = DqliteConfiguration(
+                    members: addresses, address: addresses[index], dataDirectory: "\(path)/\(index)")
+                configuration.node.storage.checkpointIdleLimit = .milliseconds(10)
+                return Self.database(configuration)
+            }
+            try await Self.run(copies) {
+                for copy in copies { try await copy.waitUntilReady() }
+                let index = copies.firstIndex { $0.status?.isServing == true } ?? 0
+                let (copy, directory) = (copies[index], "\(path)/\(index)")
+                func exists(_ name: String) -> Bool { FileManager.default.fileExists(atPath: directory + name) }
+                while !exists("/checksums/library") { try await Task.sleep(for: .milliseconds(5)) }
+                try FileManager.default.removeItem(atPath: directory + "/databases/library")
+                var rows = 0
+                while !exists("/databases/library") || exists("/damaged") {
+                    rows += 1
+                    try await copy.execute("INSERT INTO book (title) VALUES (\(rows))")
+                    let stale = DqliteCallOptions(readConsistency: .stale(maximumLag: .zero))
+                    #expect(try await copy.value("SELECT count(*) FROM book", as: Int.self, options: stale) == rows)
+                }
+                #expect(rows > 0 && copy.status?.servers.count { $0.role == .voter } == 3)
+            }
+        }
+    }
+
     /// A service can start with a single node, and add two more nodes later to survive the failure of a node.
     @Test func databaseThatRanAloneKeepsDataWithMembers() async throws {
         try await withTemporaryDirectory { path in
