@@ -5,20 +5,38 @@ import DqliteNode
 struct VerifyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Check all files of a stopped node.",
+        abstract: "Check all files of a stopped node, or compare all copies of a running cluster.",
         discussion: """
-            Checks the identity, the log, and every page of every database, and changes nothing. Prints one line for \
-            each problem. The exit status is 0 only if there is none.
+            With --data-dir, checks the identity, the log, and every page of every database, and changes nothing. With \
+            --members, all members check their own files, and one that finds damage begins its repair. Prints one \
+            line for each problem. The exit status is 0 only if there is none.
             """)
 
-    @Option(help: "The directory of the node's data.", completion: .directory)
-    var dataDir: String
+    @Option(help: "The directory of a stopped node's data.", completion: .directory)
+    var dataDir: String?
+
+    @Option(help: "Addresses of one or more nodes of a running cluster, as HOST:PORT[,HOST:PORT…].")
+    var members: [Addresses] = []
+
+    func validate() throws {
+        guard (self.dataDir == nil) != self.members.isEmpty else {
+            throw ValidationError("give either --data-dir or --members")
+        }
+    }
 
     func run() async throws {
-        let result = try DirectoryVerification(dataDirectory: self.dataDir)
+        if let dataDir { return try self.verify(directory: dataDir) }
+        let result = try await ClusterVerification(members: self.members.flatMap(\.list).map(\.description))
+        for problem in result.problems { print(problem) }
+        guard result.problems.isEmpty else { throw ExitCode.failure }
+        print(result.summary)
+    }
+
+    private func verify(directory: String) throws {
+        let result = try DirectoryVerification(dataDirectory: directory)
         for problem in result.problems { print(problem) }
         for note in result.notes { print("note: \(note)") }
         guard result.problems.isEmpty else { throw ExitCode.failure }
-        print("No damage found in \(self.dataDir) (databases: \(result.databaseCount), pages: \(result.pageCount)).")
+        print("No damage found in \(directory) (databases: \(result.databaseCount), pages: \(result.pageCount)).")
     }
 }

@@ -107,9 +107,12 @@ import Testing
             try await cluster.stop(2)
             try await cluster.nodes.start(2)
             try await cluster.waitUntilHealthy()
+            let command = ["verify", "--members", cluster.addresses[0]]
+            let intact = try await Tool.run(command)
+            #expect(intact.status == 0 && intact.output.hasPrefix("2 databases are intact and equal on 3 nodes"))
             try RepairCluster.changeValue(in: file)
-            let problems = try await ClusterVerification(members: [cluster.addresses[0]]).problems
-            #expect(problems.count == 1 && problems[0].hasPrefix("node 2 at \(cluster.addresses[1]) "))
+            let damaged = try await Tool.run(command)
+            #expect(damaged.status == 1 && damaged.output.hasPrefix("node 2 at \(cluster.addresses[1]) "))
             try await cluster.wait { !cluster.logged("This node is repaired").isEmpty }
             try await cluster.waitUntilHealthy()
         }
