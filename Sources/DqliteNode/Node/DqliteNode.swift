@@ -174,7 +174,7 @@ public final class DqliteNode: Service {
             await self.shutDown(channel, connections)
             await Self.end(member)
             self.remember(member.driver.view.configuration)
-            if let damage = member.log.damage { throw DqliteNodeError(.engine, "the node has stopped", damage) }
+            if let damage = member.log.damage { throw DqliteNodeError(.engine, "cannot use the log", damage) }
             if let message = ending.failure { throw DqliteNodeError(.engine, "the node has stopped: \(message)") }
             return ending.mayReplaceData ? member.damage.damage : nil
         } catch {
@@ -227,7 +227,8 @@ public final class DqliteNode: Service {
             await Self.shutdownOrCancellation(or: ending)
             group.cancelAll()
         }
-        if let message = ending.failure {
+        // A damaged log is reported together with its repair.
+        if let message = ending.failure, member.log.damage == nil {
             self.logger.critical("The node has failed", metadata: ["error": "\(message)"])
         }
     }
