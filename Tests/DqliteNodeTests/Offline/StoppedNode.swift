@@ -38,7 +38,9 @@ struct StoppedNode {
 
     func run(_ statements: [String]) async throws {
         for sql in statements { try PlainSQLite.rows(in: self.oracle, "PRAGMA synchronous = OFF; " + sql) }
-        try await withNode(in: self.directory, change: { $0.storage.logSegmentSize = 1 << 20 }) { node in
+        try await withNode(in: self.directory) {
+            $0.storage.logSegmentSize = 1 << 20
+        } _: { node in
             try await node.opened { connection in
                 for sql in statements { try await connection.exec(sql) }
             }
