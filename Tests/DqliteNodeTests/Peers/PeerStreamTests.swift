@@ -266,7 +266,10 @@ import Testing
             HandshakeHandler(node: node, connections: .forTests(channel), logger: Self.logger))
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         for piece in stream.pieces(of: pieceSize) { try channel.writeInbound(piece) }
-        #expect(receiver.messages.withLock { $0 } == [Self.preVote] + messages)
+        // The receiver adds the directory from the greeting.
+        guard case .requestVote(var preVote) = Self.preVote else { preconditionFailure("it is a request for a vote") }
+        preVote.directory = DirectoryID(rawValue: 101)
+        #expect(receiver.messages.withLock { $0 } == [.requestVote(preVote)] + messages)
         #expect(receiver.addresses.withLock { $0 } == ["127.0.0.1:19010"])
 
         // A snapshot transfer can start on the same stream.
