@@ -44,6 +44,8 @@ final class RaftDriver: Replicator {
     private let wakeTime = Atomic<Int64>(.min)
     private let engines: EngineSlot
     let freshness: Freshness
+    /// Whether the node serves no clients, because its databases have never been compared with other copies (rule 45).
+    let awaitsComparison = Atomic<Bool>(false)
 
     /// - Parameters:
     ///   - start: The state of the log and the databases.
@@ -314,13 +316,14 @@ final class RaftDriver: Replicator {
 
 extension RaftDriver: Cluster {
     var isServing: Bool {
-        guard let term = self.lease.term else { return false }
+        guard let term = self.lease.term, !self.awaitsComparison.load(ordering: .relaxed) else { return false }
         return term.rawValue == self.applier.term
     }
 
     var view: ClusterView { self.published.withLock { $0 } }
 
     func confirmFreshness(within bound: Duration, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
+        if self.awaitsComparison.load(ordering: .relaxed) { return completion(.failure(.noFreshness)) }
         if self.isServing {
             if self.holdsLease { return completion(.success(())) }
             return self.confirmLeadership { completion($0 ? .success(()) : .failure(.notLeader)) }

@@ -174,6 +174,10 @@ final class DataDirectory: Sendable {
             throw .damage(.dataDirectory, "\(self.identityPath) is missing, although \(self.log) exists")
         }
         guard let name = self.firstDatabase else { return }
+        // Only a node writes checksums.
+        if access(self.checksums + "/" + name, F_OK) == 0 {
+            throw .damage(.dataDirectory, "\(self.identityPath) is missing, and so is \(self.log)")
+        }
         throw DqliteNodeError(
             .dataDirectory,
             """

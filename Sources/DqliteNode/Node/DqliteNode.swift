@@ -117,18 +117,19 @@ public final class DqliteNode: Service {
 
     /// Returns the ID of this node.
     private func chooseID(in directory: DataDirectory, last: UInt64?, _ founders: Founders?) async throws -> UInt64 {
-        let owner = try await Self.blocking {
+        let identity = try await Self.blocking {
             do throws(SnapshotError) {
                 try directory.finishSettingAside()
             } catch {
                 throw DqliteNodeError(.dataDirectory, "cannot move the damaged files", error)
             }
-            return try directory.identity()?.nodeID ?? last ?? directory.formerID
+            return try directory.identity()
         }
+        if let identity { try await self.checkIsNoCopy(identity, in: directory, founders) }
         if directory.isRepairing { try await self.recallMembers(fromLog: directory.damaged + "/log") }
-        var chosen = self.configuration.id ?? founders?.id(of: self.configuration) ?? owner
+        var chosen = self.configuration.id ?? founders?.id(of: self.configuration) ?? identity?.nodeID ?? last
         if chosen == nil, founders?.discovery == nil || directory.isRepairing { chosen = await self.formerID(founders) }
-        return chosen ?? self.configuration.defaultID
+        return chosen ?? directory.formerID ?? self.configuration.defaultID
     }
 
     /// Runs a member until the service ends or the member has to stop.
@@ -351,6 +352,7 @@ public final class DqliteNode: Service {
         let logger = self.logger
         return try await Self.blocking { [configuration = self.configuration] in
             do {
+                try directory.checkFolders()
                 var node = try directory.prepare(node, log: configuration.log, logger: logger)
                 try directory.renewIfRestored(configuration, logger: logger)
                 let identity =

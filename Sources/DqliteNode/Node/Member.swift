@@ -34,6 +34,8 @@ final class Member: Sendable {
     let damage: DamageReport
     /// Whether a client has asked this node to verify all its files, and is waiting for the result.
     let readsPages = Atomic<Bool>(false)
+    /// Whether a database differs from another member's, and this node's copy has no majority.
+    let isDisputed = Atomic<Bool>(false)
     let snapshots: Snapshots
     let failed: @Sendable (String) -> Void
 
@@ -59,7 +61,6 @@ final class Member: Sendable {
         self.directory = directory
         self.logger = logger
         self.report = report
-        try directory.checkLogExists()
         let log = try Log(
             directory: directory.log, archive: configuration.logArchive, configuration: configuration.log)
         self.log = log
@@ -123,6 +124,8 @@ final class Member: Sendable {
 
     /// Recovers the databases, and starts Raft. Blocks on disk I/O.
     func begin() throws {
+        let lacksDigest = self.log.status.checkpoints.values.contains { $0.digest == 0 }
+        self.driver.awaitsComparison.store(lacksDigest && self.hasOtherVoters, ordering: .relaxed)
         let engine = try self.makeEngine(applied: self.start.applied)
         do {
             self.snapshots.serve(self)

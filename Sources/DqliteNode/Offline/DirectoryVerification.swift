@@ -37,7 +37,7 @@ package struct DirectoryVerification: Sendable {
             self.problems += data.log.problems.map { data.describe($0) }
         }
         do throws(DqliteNodeError) {
-            if self.problems.isEmpty { try directory.checkLogExists() }
+            if self.problems.isEmpty { try directory.checkFolders() }
         } catch {
             self.add(error)
         }

@@ -73,12 +73,16 @@ extension DataDirectory {
         return kept
     }
 
-    /// Throws if the node has run before, but its log is gone. It must not vote with the same directory ID again.
-    func checkLogExists() throws(DqliteNodeError) {
+    /// Throws if the node has run before, but cannot use its folders, or has lost its log. Without the log, it must not
+    /// vote with the same directory ID again.
+    func checkFolders() throws(DqliteNodeError) {
         // A node saves its promise only after it has created the log.
-        guard let identity = try self.identity(), identity.promise > 0,
-            (try? !SnapshotFiles.exists(self.log) || SnapshotFiles.textNames(in: self.log).isEmpty) == true
-        else { return }
-        throw .damage(.dataDirectory, "\(self.log) is missing or empty, although this node has run before")
+        guard let identity = try self.identity(), identity.promise > 0 else { return }
+        for path in [self.log, self.databases] where access(path, R_OK | W_OK | X_OK) != 0 && errno == EACCES {
+            throw .damage(.dataDirectory, "\(path) cannot be used: \(lastSystemError())")
+        }
+        if (try? !SnapshotFiles.exists(self.log) || SnapshotFiles.textNames(in: self.log).isEmpty) == true {
+            throw .damage(.dataDirectory, "\(self.log) is missing or empty, although this node has run before")
+        }
     }
 }

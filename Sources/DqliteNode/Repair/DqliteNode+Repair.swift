@@ -32,6 +32,20 @@ extension DqliteNode {
         return all.subtracting([self.configuration.ownAddress]).sorted()
     }
 
+    /// Throws if the identity was copied from a member that is running, and another member belongs at this address.
+    func checkIsNoCopy(_ identity: NodeIdentity, in directory: DataDirectory, _ founders: Founders?) async throws {
+        guard self.otherAddresses(founders).contains(identity.address) else { return }
+        let client = CopyClient(dial: self.configuration.dial ?? dialByTCP, eventLoops: self.configuration.eventLoops)
+        guard let owner = try? await client.ask([identity.address]).values.first?.get(),
+            owner.copies.first?.serverID == identity.nodeID,
+            let own = owner.servers.first(where: { $0.address == self.configuration.ownAddress }),
+            own.serverID != identity.nodeID
+        else { return }
+        throw DqliteNodeError.damage(
+            .identity,
+            "\(directory.identityPath) belongs to node \(identity.nodeID), which is running at \(identity.address)")
+    }
+
     /// Waits until the other members have a leader, because this node cannot use its log or its identity. A leader has
     /// every committed entry, so the cluster then does not need these files.
     ///
@@ -83,7 +97,7 @@ extension Member {
                 return self.logger.notice("This node is repaired, and has removed its damaged files")
             }
             self.logger.warning(
-                "This node has the same data as the others; compare it with the old copy, which it has kept",
+                "This node is repaired; compare its data with the old copy, which it has kept",
                 metadata: ["file.path": "\(kept)"])
         } catch let error as SnapshotError {
             self.logger.warning("Cannot remove the damaged files", metadata: ["error": "\(error)"])

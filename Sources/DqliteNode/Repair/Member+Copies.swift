@@ -40,41 +40,66 @@ extension Member {
                 + problems.map { DatabaseDigest(name: $0.name, damage: $1) })
     }
 
+    /// The result of asking the other members.
+    private struct Round {
+        var differences: [CopyComparison.Difference] = []
+        /// Whether all members have taken part.
+        var isComplete = false
+        /// Whether most voters have the same copies as this node, or are too old to ever tell.
+        var isAccepted = false
+    }
+
     /// Compares the copies once a minute, or every 5 seconds while that is not conclusive. Runs until the task is
     /// canceled.
+    ///
+    /// If the node awaits its first comparison, it serves clients after that, or 3 seconds after it knows a leader.
     func compareCopiesRegularly() async throws {
         var suspected: [CopyComparison.Difference] = []
-        var reminder = ContinuousClock.now
+        var (reminder, withoutLeader) = (ContinuousClock.now, ContinuousClock.now)
         var pause = Duration.seconds(1)
         while true {
-            try await Task.sleep(for: pause)
-            let (differences, isComplete) = await self.compareCopies()
+            let isAwaited = self.driver.awaitsComparison.load(ordering: .relaxed)
+            try await Task.sleep(for: isAwaited ? .milliseconds(50) : pause)
+            if self.driver.view.leader == nil { withoutLeader = .now }
+            let round = await self.compareCopies()
             // Believe only what two comparisons show, because the members can change during one.
-            let confirmed = differences.filter(suspected.contains)
-            pause = .seconds(confirmed.count < differences.count ? 1 : isComplete && differences.isEmpty ? 60 : 5)
-            suspected = differences
+            let confirmed = round.differences.filter(suspected.contains)
+            let isSettled = confirmed.count == round.differences.count
+            pause = .seconds(!isSettled ? 1 : round.isComplete && confirmed.isEmpty ? 60 : 5)
+            suspected = round.differences
             let isDue = ContinuousClock.now >= reminder
             if isDue, !confirmed.isEmpty { reminder = .now + .seconds(60) }
             for difference in confirmed { self.handle(difference, logs: isDue) }
+            if round.isAccepted || !confirmed.isEmpty { self.isDisputed.store(!round.isAccepted, ordering: .relaxed) }
+            if isSettled, round.isAccepted || .now - withoutLeader > .seconds(3) {
+                self.driver.awaitsComparison.store(false, ordering: .relaxed)
+            }
         }
     }
 
-    private func compareCopies() async -> (differences: [CopyComparison.Difference], isComplete: Bool) {
+    private func compareCopies() async -> Round {
         let configuration = self.driver.view.configuration
         let others = configuration.servers.filter { $0.id != self.id && $0.role != .spare }
-        guard self.isMember, !others.isEmpty else { return ([], false) }
+        guard self.isMember, !others.isEmpty else { return Round() }
         let own = self.copy(at: self.driver.applier.applied)
-        guard own.index != 0 else { return ([], false) }
+        guard own.index != 0 else { return Round() }
         let addresses = others.map { self.transport.address(of: $0.id) ?? $0.address }
         let client = CopyClient(dial: self.configuration.dial ?? dialByTCP, eventLoops: self.configuration.eventLoops)
-        let responses = await client.ask(addresses, at: own.index)
-        let reports = zip(others, addresses).compactMap { server, address in
-            (try? responses[address]?.get())?.copies.first {
-                $0.serverID == server.id.rawValue && $0.clusterNumber == own.clusterNumber && $0.index == own.index
-            }
-        }
-        let comparison = CopyComparison(reports + [own], at: own.index, voters: configuration.voters.map(\.rawValue))
-        return (comparison.differences, reports.count == others.count)
+        let responses = await client.ask(addresses, at: own.index).compactMapValues { try? $0.get().copies }
+        let reports =
+            zip(others, addresses).compactMap { server, address in
+                responses[address]?.first {
+                    $0.serverID == server.id.rawValue && $0.clusterNumber == own.clusterNumber && $0.index == own.index
+                }
+            } + [own]
+        let voters = configuration.voters.map(\.rawValue)
+        let differences = CopyComparison(reports, at: own.index, voters: voters).differences
+        let isShared =
+            2 * reports.count { voters.contains($0.serverID) } > voters.count
+            && differences.allSatisfy { $0.majority?.contains(own.serverID) == true }
+        return Round(
+            differences: differences, isComplete: reports.count > others.count,
+            isAccepted: isShared || 2 * responses.values.count(where: \.isEmpty) >= voters.count)
     }
 
     private func handle(_ difference: CopyComparison.Difference, logs: Bool) {

@@ -54,6 +54,10 @@ final class Snapshots: Sendable {
             guard let engine = member.engines.engine, let address = member.transport.address(of: node) else {
                 throw SnapshotError(.cancelled, "the node is no longer a member")
             }
+            // The receiver would agree with this node, and the two could outvote the right copy (rule 45).
+            if member.isDisputed.load(ordering: .relaxed) || member.driver.awaitsComparison.load(ordering: .relaxed) {
+                throw SnapshotError(.cancelled, "this node's data differs from another copy, or was not compared yet")
+            }
             // From here on, the log keeps the entries that the receiver will need.
             let copy = try engine.beginCopy { member.driver.append(.stream(stream, start: $0)) }
             member.logger.notice(

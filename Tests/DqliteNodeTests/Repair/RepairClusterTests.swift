@@ -1,4 +1,5 @@
 import DqliteClient
+import DqliteRaft
 import DqliteTesting
 import Foundation
 import Synchronization
@@ -10,6 +11,7 @@ import Testing
 @Suite(.serialized, .timeLimit(.minutes(4))) struct RepairClusterTests {
     private enum Change: CaseIterable {
         case changedByte, vacuum, olderFile, swappedFiles, missingFile, missingSegment, missingLog, emptyIdentity
+        case onlyDatabases, otherIdentity
 
         /// Applies the change, and returns the name of the file that the error must contain.
         func apply(to directory: String, older: Data) throws -> String {
@@ -32,6 +34,13 @@ import Testing
             case .missingLog:
                 for name in ["log", "databases"] { try files.removeItem(atPath: directory + "/" + name) }
                 return "/log is missing"
+            case .onlyDatabases:
+                for name in ["log", "identity"] { try files.removeItem(atPath: directory + "/" + name) }
+                return "/identity is missing"
+            case .otherIdentity:
+                try Data(contentsOf: URL(filePath: directory + "/../2/identity"))
+                    .write(to: URL(filePath: directory + "/identity"))
+                return "/identity belongs to node 2"
             case .emptyIdentity:
                 try Data().write(to: URL(filePath: directory + "/identity"))
                 return "/identity is damaged"
@@ -73,7 +82,7 @@ import Testing
             for id: UInt64 in 1...3 {
                 #expect(
                     try PlainSQLite.rows(in: cluster.directory(id) + "/databases/test", Self.check) == [
-                        "ok", "1992", "8",
+                        "ok", "1990", "10",
                     ])
             }
         }
@@ -120,16 +129,22 @@ import Testing
 
     @Test func copyThatDiffersAtTheUpgradeIsKept() async throws {
         try await RepairCluster.with { cluster in
-            try await cluster.stop(3)
+            try await cluster.stop(1, 2, 3)
             try RepairCluster.changeValue(in: cluster.directory(3) + "/databases/test")
-            try cluster.forgetDigests(of: 3)
-            try await cluster.nodes.start(3)
-            try await cluster.wait { !cluster.logged("This node has the same data as the others").isEmpty }
+            for id: UInt64 in 1...3 { try cluster.forgetDigests(of: id) }
+            // Node 3 is the quickest to start an election, so the write usually goes to it.
+            for id: UInt64 in 1...3 {
+                try await cluster.nodes.start(id) { $0.consensus.electionTimeout = .milliseconds(id == 3 ? 400 : 800) }
+            }
+            try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1501")
+            let sql = "SELECT substr(v, 1, 13) FROM t WHERE id = 1500"
+            let value = try await cluster.client.value(DqliteQuery(unsafeSQL: sql), as: String.self)
+            try #require(value == "1500 owes 100")
+            try await cluster.wait { !cluster.logged("This node is repaired").isEmpty }
             try await cluster.waitUntilHealthy()
             #expect(cluster.logged("A database differs from most").first?.contains("3/databases/test") == true)
             let names = try FileManager.default.contentsOfDirectory(atPath: cluster.directory(3))
             let kept = cluster.directory(3) + "/" + (try #require(names.first { $0.hasPrefix("differing-") }))
-            let sql = "SELECT substr(v, 1, 13) FROM t WHERE id = 1500"
             #expect(try PlainSQLite.rows(in: kept + "/databases/test", sql) == ["1500 owes 900"])
         }
     }
@@ -146,6 +161,11 @@ import Testing
             let problems = try await ClusterVerification(members: cluster.addresses).problems
             #expect(problems == ["the copies of \"test\" differ; these agree: node 1; node 2; node 3"])
             #expect(cluster.logged("Moved this node's data").isEmpty)
+            // A snapshot would give its sender a majority.
+            let member = try #require(cluster.nodes.node(2)?.member.withLock { $0 })
+            try await cluster.wait { member.isDisputed.load(ordering: .relaxed) }
+            member.snapshots.needed(by: NodeID(3))
+            try await cluster.wait { cluster.logged("Cannot send a snapshot").contains { $0.contains("differs") } }
         }
     }
 
