@@ -1,5 +1,6 @@
 import DqliteFraming
 import DqliteProtocol
+import DqliteThreads
 import NIOCore
 
 /// Asks nodes to describe their copies of the databases.
@@ -17,18 +18,21 @@ struct CopyClient: Sendable {
     ) async -> [String: Result<ServersResponse, any Error>] {
         var request = ClusterRequest(format: 1)
         (request.reportsCopy, request.copyIndex, request.readsPages) = (true, index, readsPages)
-        return await withTaskGroup(of: (String, Result<ServersResponse, any Error>).self) { [request] group in
+        // Swift 6.3.1 crashes in optimized builds if these tasks return tuples with their results.
+        let answers = Monitor<[String: Result<ServersResponse, any Error>]>([:])
+        await withDiscardingTaskGroup { [request] group in
             for address in addresses {
                 group.addTask {
                     do {
-                        return (address, .success(try await self.send(request, to: address)))
+                        let response = try await self.send(request, to: address)
+                        answers.withLock { $0[address] = .success(response) }
                     } catch {
-                        return (address, .failure(error))
+                        answers.withLock { $0[address] = .failure(error) }
                     }
                 }
             }
-            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
+        return answers.withLock { $0 }
     }
 
     /// Sends a request in the protobuf encoding, because the dqlite encoding lacks its fields.
