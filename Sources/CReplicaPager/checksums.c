@@ -107,14 +107,15 @@ static bool load(rp_checksums *checksums, uint64_t done) {
     uint32_t *saved = rp_checksum_file_read(checksums->path, &index, &nPage);
     // Redo replaces all checksums that differ between two states from `done` to `intent`.
     bool is_usable = saved != NULL && done <= index && index <= checksums->intent &&
-                     (done < checksums->intent || rp_digest(saved, nPage) == checksums->expected) &&
-                     rp_checksums_reserve(checksums, nPage) == SQLITE_OK;
-    if (is_usable) {
-        memcpy(checksums->stored, saved, nPage * sizeof *saved);
-        checksums->stored_pages = checksums->saved_pages = nPage;
+                     (done < checksums->intent || rp_digest(saved, nPage) == checksums->expected);
+    checksums->current = is_usable ? calloc(nPage, sizeof *saved) : NULL;
+    if (checksums->current == NULL) {
+        free(saved);
+        return false;
     }
-    free(saved);
-    return is_usable;
+    checksums->stored = saved;
+    checksums->stored_pages = checksums->saved_pages = checksums->capacity = nPage;
+    return true;
 }
 
 // Computes the checksums from the database file.

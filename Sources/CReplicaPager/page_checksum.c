@@ -69,7 +69,12 @@ uint32_t rp_page_checksum(const void *bytes, uint32_t number) {
         }
     }
     uint32_t crc = 0;
-    for (int i = 0; i < 4 * LANES; i++) crc = add_byte(crc, (uint8_t)(lanes[i / 4] >> 8 * (i % 4)));
+    if (has_instructions) {
+        const uint64_t words[] = {lanes[0] | lanes[1] << 32, lanes[2] | lanes[3] << 32};
+        crc = (uint32_t)add_word(add_word(0, (const uint8_t *)&words[0]), (const uint8_t *)&words[1]);
+    } else {
+        for (int i = 0; i < 4 * LANES; i++) crc = add_byte(crc, (uint8_t)(lanes[i / 4] >> 8 * (i % 4)));
+    }
     return crc == CHANGING ? crc - 1 : crc;
 }
 
