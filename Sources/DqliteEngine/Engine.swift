@@ -332,7 +332,7 @@ public final class Engine: Sendable {
         let database = try Database(
             name: name, directory: self.directory, exists: exists, checkpoint: state.checkpoints[key],
             parts: self.parts,
-            checkLimit: { () throws(EngineError) in try box.engine?.checkLimit() },
+            checkLimit: { () throws(EngineError) in try box.engine?.checkLimit(for: key) },
             checkpointed: { box.engine?.checkpointed(key) })
         if let term = state.term { database.lead(in: term) }
         Self.closeIdleDatabases(&state, limit: self.configuration.maximumIdleDatabases)
@@ -384,14 +384,15 @@ public final class Engine: Sendable {
     }
 
     /// Throws an error if no more databases can be created, because their number has reached the limit.
-    private func checkLimit() throws(EngineError) {
+    private func checkLimit(for key: DatabaseKey) throws(EngineError) {
         var names = Set(try Self.files(in: self.directory))
         self.state.withLock { state in
             for open in state.databases.values where open.database.exists {
                 names.insert(DatabaseKey(open.database.name))
             }
         }
-        guard names.count < self.configuration.maximumDatabases else {
+        // An earlier write may have created the database since the caller looked.
+        guard names.count < self.configuration.maximumDatabases || names.contains(key) else {
             throw EngineError(
                 code: FailureCode.full, message: "there are \(names.count) databases, which is the limit of this node")
         }
