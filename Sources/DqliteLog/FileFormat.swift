@@ -1,10 +1,21 @@
-/// The start of a node's own files: eight characters that name the kind of the file, and the number of its format.
+internal import DqliteWire
+
+/// The start of a node's own files: eight characters that name the kind of the file, the number of its format, and a
+/// checksum.
 public enum FileFormat {
-    /// Returns the format of a file if it is newer than this program knows. Nothing else can be said about such a file,
-    /// not even whether it matches its checksum.
+    /// Returns the format of a file if it is newer than this program knows. Nothing else can be said about such a file.
+    ///
+    /// Damage to the number does not count: formats are below 256, and the checksum may show that the number was 1.
+    ///
+    /// - Parameter bytes: The bytes that the checksum covers in format 1.
     public static func newer(in bytes: [UInt8]) -> UInt32? {
-        guard bytes.count >= 12, bytes.starts(with: "dqlit".utf8) else { return nil }
-        let format = bytes[8..<12].reversed().reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
-        return format > 1 ? format : nil
+        guard bytes.count >= 16, bytes.starts(with: "dqlit".utf8) else { return nil }
+        func number(at offset: Int) -> UInt32 {
+            bytes[offset..<offset + 4].reversed().reduce(0) { $0 << 8 | UInt32($1) }
+        }
+        var unsealed = bytes
+        unsealed.replaceSubrange(8..<16, with: [1, 0, 0, 0, 0, 0, 0, 0])
+        let format = number(at: 8)
+        return (2..<256).contains(format) && CRC32C.checksum(unsealed) != number(at: 12) ? format : nil
     }
 }

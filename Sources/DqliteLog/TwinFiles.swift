@@ -33,23 +33,14 @@ struct TwinFiles<Content: TwinContent>: Sendable {
         for name in Content.fileNames where existing.contains(name) {
             let file = try fileSystem.open(name)
             let bytes = try file.bytes(0..<min(file.size, Content.fileSize))
-            if FileFormat.newer(in: bytes) != nil {
-                // If only the number of the format has changed, the file may be damaged, and the other one repairs it.
-                guard Self.differsOnlyInFormat(bytes) else { throw LogError.newer(file: name) }
-                suspects.append(name)
-            }
+            // A newer program writes both files, so this one is only damaged if the other one is valid.
+            if FileFormat.newer(in: bytes) != nil { suspects.append(name) }
             guard file.size == Content.fileSize else { continue }
             guard let found = bytes.withUnsafeBytes({ Content(sealed: $0) }) else { continue }
             self.files[name] = file
             if found.version > self.version { self.content = found }
         }
         if let name = suspects.first, self.content == nil { throw LogError.newer(file: name) }
-    }
-
-    private static func differsOnlyInFormat(_ bytes: [UInt8]) -> Bool {
-        var known = bytes
-        known.replaceSubrange(8..<12, with: [1, 0, 0, 0])
-        return known.withUnsafeBytes { Content(sealed: $0) } != nil
     }
 
     /// Creates missing files, replaces damaged ones, and saves the content.

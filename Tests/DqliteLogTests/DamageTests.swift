@@ -76,9 +76,6 @@ import Testing
                     undetected += 1
                 } catch LogError.damaged(let file, let place, _) {
                     if file != name || place != offsets.last(where: { $0 <= offset }) { undetected += 1 }
-                } catch LogError.newer(let file) {
-                    // These bytes contain the number of the format.
-                    if file != name || !(8..<12).contains(offset) { undetected += 1 }
                 }
             }
         }

@@ -191,7 +191,8 @@ struct VersionTests {
             for file in files {
                 let handle = try FileHandle(forWritingTo: URL(filePath: path + "/" + file))
                 try handle.seek(toOffset: 8)
-                try handle.write(contentsOf: [2])
+                // The format, and another checksum.
+                try handle.write(contentsOf: [2, 0, 0, 0, 1, 2, 3, 4])
                 try handle.close()
             }
             let started = try await #require(throws: DqliteNodeError.self) { try await withNode(in: path) { _ in } }
