@@ -274,8 +274,7 @@ import Testing
             damaged[position] ^= 0x20
             try damaged.write(to: URL(filePath: path))
             let error = #expect(throws: SnapshotError.self) { try SnapshotInstallation.find(in: directory) }
-            // These bytes contain the number of the format.
-            #expect(error?.code == ((8..<12).contains(position) ? .newer : .damaged))
+            #expect(error?.code == .damaged)
             try whole.prefix(position).write(to: URL(filePath: path))
             #expect(throws: SnapshotError.self) { try SnapshotInstallation.find(in: directory) }
         }
