@@ -16,7 +16,7 @@ public final class Log: Sendable {
         var worker: LogWorker?
         var files: [UInt64: any LogFile]
         var isStopped = false
-        /// Whether the log has no more owner, so that it must not write anything.
+        /// Whether the log was released without being closed. It must then write nothing.
         var isAbandoned = false
         var damageHandler: (@Sendable (LogError) -> Void)?
     }

@@ -1,4 +1,4 @@
-enum Quorum {
+package enum Quorum {
     /// Returns the largest value that a majority of voters has reached, or `nil` if there are no voters.
     ///
     /// This determines the commit index (figure 2), confirmed heartbeat rounds, and leases.
@@ -10,5 +10,5 @@ enum Quorum {
     }
 
     /// Returns `true` if `count` voters are a majority.
-    static func isMajority(_ count: Int, of voters: Int) -> Bool { count > voters / 2 }
+    package static func isMajority(_ count: Int, of voters: Int) -> Bool { count > voters / 2 }
 }

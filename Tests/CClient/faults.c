@@ -251,7 +251,7 @@ static void client_follows_the_leader_address(void) {
     deposed.failure.leader_address = leader.address;
     dqlite_client *client = start(&deposed);
     OK(dqlite_client_connect(client));
-    // The old leader accepts no more connections.
+    // Prevent new connections to the old leader.
     unlink(deposed.path);
     OK(dqlite_client_exec(client, WRITE));
     CHECK(deposed.requests == 1 && leader.requests == 1);

@@ -206,6 +206,7 @@ private struct SchemaEvolutionProgram {
     private func module(_ name: String, sources: [URL]) throws {
         try self.run(
             ["swiftc"] + Self.swiftOptions + ["-parse-as-library", "-module-name", name, "-I", "."]
+                + ["-package-name", "swift-dqlite"]
                 + ["-emit-module", "-emit-module-path", "\(name).swiftmodule", "-c", "-o", "\(name).o"]
                 + Self.files(in: sources, ending: ".swift"))
     }

@@ -1,3 +1,5 @@
+import DqliteProtocol
+
 extension DqliteQuery {
     /// Appends a space and a fragment with its parameters.
     ///
@@ -74,19 +76,5 @@ extension DqliteQuery.StringInterpolation {
         if name.utf8.contains(0) { self.bindings.note("an identifier cannot contain a NUL character") }
         // SQLite treats an unknown name in double quotes as a string, but reports an unknown name in backticks.
         self.appendLiteral(name.quoted(with: "`"))
-    }
-}
-
-extension StringProtocol {
-    /// Returns the text between two quotes, with each quote in it doubled.
-    func quoted(with quote: Unicode.Scalar) -> String {
-        var result = String.UnicodeScalarView([quote])
-        // A quote that is followed by a combining mark is not a `Character` of its own.
-        for scalar in self.unicodeScalars {
-            if scalar == quote { result.append(quote) }
-            result.append(scalar)
-        }
-        result.append(quote)
-        return String(result)
     }
 }

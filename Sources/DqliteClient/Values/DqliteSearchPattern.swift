@@ -1,3 +1,5 @@
+import DqliteProtocol
+
 /// A pattern for the operator MATCH of an FTS5 table, created from any text.
 ///
 /// FTS5 has a query language of its own, in which `o'brien` and `e-mail` are errors. A pattern quotes each word, so

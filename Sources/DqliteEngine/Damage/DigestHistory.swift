@@ -10,9 +10,9 @@ struct DigestHistory {
 
     private var states: [(index: LogIndex, digest: UInt64)] = []
 
-    mutating func append(_ digest: UInt64, at index: LogIndex) {
+    mutating func append(_ digest: (value: UInt64, isBlank: Bool), at index: LogIndex) {
         if self.states.count == 2 * Self.length { self.states.removeFirst(Self.length) }
-        self.states.append((index, digest))
+        self.states.append((index, digest.isBlank ? Self.blank : digest.value))
     }
 
     /// Returns the digest after all entries up to `index`, which must be applied, or `nil` if it is too old.

@@ -85,9 +85,7 @@ final class Database: AlarmTarget {
             _ index: LogIndex, digest: (value: UInt64, isBlank: Bool), now: Instant, idleLimit: Duration
         ) -> Instant? {
             // Before the intent, the database can contain pages of later entries.
-            if index >= self.checkpoint.intent {
-                self.digests.append(digest.isBlank ? DigestHistory.blank : digest.value, at: index)
-            }
+            if index >= self.checkpoint.intent { self.digests.append(digest, at: index) }
             let before = self.checkpoint.idleDeadline
             self.appliedIndex = index
             self.newestEntry = index
@@ -152,9 +150,7 @@ final class Database: AlarmTarget {
         self.state.withLock { state in
             state.appliedIndex = progress.done
             state.checkpoint.progress = progress
-            if isComplete {
-                state.digests.append(digest.isBlank ? DigestHistory.blank : digest.value, at: progress.done)
-            }
+            if isComplete { state.digests.append(digest, at: progress.done) }
         }
     }
 

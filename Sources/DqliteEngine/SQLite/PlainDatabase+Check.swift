@@ -63,7 +63,8 @@ extension PlainDatabase {
             try self.forEachRow(of: check) { row throws(EngineError) in
                 // A violated constraint looks like "NULL value in t.a" or "non-INTEGER value in t.a".
                 if row == "ok" || row.drop(while: { $0 != " " }).hasPrefix(" value in ") { return }
-                let problem = Self.printable(String(row.split(separator: "\n").first { !$0.hasPrefix("***") } ?? ""))
+                let line = row.split(separator: "\n").first { !$0.hasPrefix("***") } ?? ""
+                let problem = line.replacingControls(with: " ")
                 let advice = row.hasPrefix("***") ? "" : "; REINDEX may repair it"
                 throw EngineError(code: FailureCode.corrupt, message: "the database is damaged: \(problem)\(advice)")
             }

@@ -49,14 +49,13 @@ package final class PlainDatabase {
 
     /// Runs a statement, and calls `body` with the first value of each row.
     func forEachRow(of sql: String, _ body: (String) throws(EngineError) -> Void) throws(EngineError) {
-        var statement: OpaquePointer?
-        defer { sqlite3_finalize(statement) }
-        guard sqlite3_prepare_v2(self.handle, sql, -1, &statement, nil) == SQLITE_OK else { throw self.error }
+        let statement = try PlainStatement(self, sql)
+        defer { withExtendedLifetime(statement) {} }
         while true {
-            let result = sqlite3_step(statement)
+            let result = sqlite3_step(statement.handle)
             if result == SQLITE_DONE { return }
             guard result == SQLITE_ROW else { throw self.error }
-            try body(sqlite3_column_text(statement, 0).map { String(cString: $0) } ?? "")
+            try body(statement.text(0))
         }
     }
 
@@ -76,13 +75,7 @@ package final class PlainDatabase {
             code: UInt64(sqlite3_errcode(self.handle) & 0xff),
             message: isUnfinished
                 ? "its journal has an unfinished transaction; open it once with sqlite3, which rolls that back"
-                : Self.printable(String(cString: sqlite3_errmsg(self.handle))))
-    }
-
-    /// Replaces control characters, because SQLite's messages contain names from the file.
-    static func printable(_ text: String) -> String {
-        let scalars = text.unicodeScalars.map { $0.properties.generalCategory == .control ? " " : $0 }
-        return String(String.UnicodeScalarView(scalars))
+                : String(cString: sqlite3_errmsg(self.handle)).replacingControls(with: " "))
     }
 
     /// Returns the size of a file, or `nil` if it does not exist.

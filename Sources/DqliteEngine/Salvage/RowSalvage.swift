@@ -283,6 +283,3 @@ package struct RowSalvage {
         }
     }
 }
-
-/// Returns a text such as "1 page" or "2 pages".
-package func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }

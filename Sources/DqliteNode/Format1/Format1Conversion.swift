@@ -156,3 +156,10 @@ struct Format1Conversion {
         name.wholeMatch(of: /segment-[0-9a-f]{16}|(term|manifest)-(1|2|new)|spare|lock/) != nil
     }
 }
+
+extension DqliteNodeError {
+    static func interruptedConversion(of path: String) -> DqliteNodeError {
+        DqliteNodeError(
+            .dataDirectory, "the conversion of \(path) from format 1 was interrupted; start the node to finish it")
+    }
+}

@@ -28,8 +28,7 @@ package struct DirectoryReport: Sendable {
             throw DqliteNodeError(.dataDirectory, "\(path) does not belong to a node")
         }
         guard try !Format1Conversion(directory: directory).isInterrupted else {
-            throw DqliteNodeError(
-                .dataDirectory, "the conversion of \(path) from format 1 was interrupted; start the node to finish it")
+            throw DqliteNodeError.interruptedConversion(of: path)
         }
         self.nodeID = identity.nodeID
         self.address = identity.address

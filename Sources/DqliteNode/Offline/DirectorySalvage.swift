@@ -41,10 +41,6 @@ package struct DirectorySalvage {
         self.report = { report($0.printable) }
         let directory = try DataDirectory(examining: path)
         defer { withExtendedLifetime(directory) {} }
-        guard (try? Format1Conversion(directory: directory).isInterrupted) != true else {
-            throw DqliteNodeError(
-                .dataDirectory, "the conversion of \(path) from format 1 was interrupted; start the node to finish it")
-        }
         let sources = try Self.sources(in: directory)
         guard !sources.isEmpty else { throw DqliteNodeError(.dataDirectory, "\(path) contains no database") }
         try Self.prepare(output, outside: path)

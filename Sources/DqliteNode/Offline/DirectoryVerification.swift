@@ -27,10 +27,6 @@ package struct DirectoryVerification: Sendable {
         let directory = try DataDirectory(examining: path)
         defer { withExtendedLifetime(directory) {} }
         self.checkIdentity(of: directory)
-        guard (try? Format1Conversion(directory: directory).isInterrupted) != true else {
-            throw DqliteNodeError(
-                .dataDirectory, "the conversion of \(path) from format 1 was interrupted; start the node to finish it")
-        }
         let data = try StoredData(path: { path + "/" + $0 }, directory: directory)
         // If the node was killed during its first start, it may have no log yet.
         if try SnapshotFiles.exists(directory.log) || !data.files.isEmpty {
@@ -145,7 +141,7 @@ extension StoredData {
 }
 
 extension DataDirectory {
-    /// Opens a directory only for reading, if it contains any files of a node.
+    /// Opens a directory only for reading, if it contains any files of a node and is not half converted.
     convenience init(examining path: String) throws {
         guard
             try ["identity", "log", "databases", "damaged", "damaged-moving"].contains(where: {
@@ -153,5 +149,8 @@ extension DataDirectory {
             })
         else { throw DqliteNodeError(.dataDirectory, "\(path) is not the data directory of a node") }
         try self.init(reading: path)
+        if (try? Format1Conversion(directory: self).isInterrupted) == true {
+            throw DqliteNodeError.interruptedConversion(of: path)
+        }
     }
 }

@@ -127,9 +127,6 @@ extension PageChecksums {
 }
 
 extension String {
-    /// The text without control characters, which the names of files and tables can contain.
-    var printable: String {
-        String(
-            String.UnicodeScalarView(self.unicodeScalars.map { $0.properties.generalCategory == .control ? "?" : $0 }))
-    }
+    /// The text as a line of a report shows it.
+    var printable: String { self.replacingControls(with: "?") }
 }

@@ -62,3 +62,7 @@ struct CopyClient: Sendable {
         }
     }
 }
+
+extension DqliteNodeConfiguration {
+    var copyClient: CopyClient { CopyClient(dial: self.dial ?? dialByTCP, eventLoops: self.eventLoops) }
+}

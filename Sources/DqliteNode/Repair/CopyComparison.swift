@@ -31,7 +31,7 @@ struct CopyComparison: Sendable {
             let groups = Dictionary(grouping: intact) { $0.1[key]?.digest ?? 0 }.values.map { $0.map(\.0).sorted() }
                 .sorted { ($1.count, $0[0]) < ($0.count, $1[0]) }
             guard groups.count > 1 else { return nil }
-            let majority = groups.first { 2 * $0.count(where: voters.contains) > voters.count }
+            let majority = groups.first { Quorum.isMajority($0.count(where: voters.contains), of: voters.count) }
             return Difference(database: key, groups: groups, majority: majority)
         }
     }

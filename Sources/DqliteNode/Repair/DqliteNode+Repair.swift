@@ -35,7 +35,7 @@ extension DqliteNode {
     /// Throws if the identity was copied from a member that is running, and another member belongs at this address.
     func checkIsNoCopy(_ identity: NodeIdentity, in directory: DataDirectory, _ founders: Founders?) async throws {
         guard self.otherAddresses(founders).contains(identity.address) else { return }
-        let client = CopyClient(dial: self.configuration.dial ?? dialByTCP, eventLoops: self.configuration.eventLoops)
+        let client = self.configuration.copyClient
         guard let owner = try? await client.ask([identity.address]).values.first?.get(),
             owner.copies.first?.serverID == identity.nodeID,
             let own = owner.servers.first(where: { $0.address == self.configuration.ownAddress }),

@@ -84,7 +84,7 @@ extension Member {
         let own = self.copy(at: self.driver.applier.applied)
         guard own.index != 0 else { return Round() }
         let addresses = others.map { self.transport.address(of: $0.id) ?? $0.address }
-        let client = CopyClient(dial: self.configuration.dial ?? dialByTCP, eventLoops: self.configuration.eventLoops)
+        let client = self.configuration.copyClient
         let responses = await client.ask(addresses, at: own.index).compactMapValues { try? $0.get().copies }
         let reports =
             zip(others, addresses).compactMap { server, address in
@@ -95,7 +95,7 @@ extension Member {
         let voters = configuration.voters.map(\.rawValue)
         let differences = CopyComparison(reports, at: own.index, voters: voters).differences
         let isShared =
-            2 * reports.count { voters.contains($0.serverID) } > voters.count
+            Quorum.isMajority(reports.count { voters.contains($0.serverID) }, of: voters.count)
             && differences.allSatisfy { $0.majority?.contains(own.serverID) == true }
         return Round(
             differences: differences, isComplete: reports.count > others.count,
