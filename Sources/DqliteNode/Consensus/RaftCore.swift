@@ -305,12 +305,12 @@ package struct RaftCore: Sendable {
             self.reportWrites()
         case .failure(let error):
             switch error {
-            case .noSpace, .notPrepared:
-                self.cannotGrow(by: self.storage.nextStep?.size ?? 0, because: error)
-                self.storage.rejected()
-            case .queueFull: self.storage.rejected()
+            case .noSpace, .notPrepared: self.cannotGrow(by: self.storage.nextStep?.size ?? 0, because: error)
+            case .queueFull: break
             default: self.fail(error.description)
             }
+            // Also after a failure, because the owner performs steps until there are none.
+            self.storage.rejected()
         }
     }
 

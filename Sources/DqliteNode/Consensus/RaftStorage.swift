@@ -24,8 +24,8 @@ package struct RaftStorage: Sendable {
     private var outstanding: [(number: UInt64, isDone: Bool)] = []
     /// The writes that the log has not accepted yet, in order. Each has at least one step left.
     private var waiting: [StorageWrite] = []
-    /// Whether the log had no space for the next step.
-    private var lacksSpace = false
+    /// Whether the log has rejected the next step.
+    private var isRejected = false
     /// Whether a snapshot is about to replace the log. While this is `true`, there is no next step.
     private var isSuspended = false
     /// The maximum size of the entries in one step, in bytes.
@@ -50,7 +50,7 @@ package struct RaftStorage: Sendable {
 
     /// The next step, or `nil` if there is none or the log cannot accept one now: see ``rejected()`` and ``suspend()``.
     package var nextStep: Step? {
-        guard !self.lacksSpace, !self.isSuspended, let write = self.waiting.first else { return nil }
+        guard !self.isRejected, !self.isSuspended, let write = self.waiting.first else { return nil }
         if let hardState = write.hardState { return .save(hardState) }
         if let index = write.truncateFrom { return .truncate(after: index.previous) }
         let count = self.batchCount(of: write.entries)
@@ -90,11 +90,11 @@ package struct RaftStorage: Sendable {
         }
     }
 
-    /// Records that the log has no space for the next step.
-    package mutating func rejected() { self.lacksSpace = true }
+    /// Records that the log has rejected the next step.
+    package mutating func rejected() { self.isRejected = true }
 
     /// Lets ``nextStep`` return the rejected step again.
-    package mutating func retry() { self.lacksSpace = false }
+    package mutating func retry() { self.isRejected = false }
 
     /// Records that the entries of a write are durable.
     package mutating func persisted(_ number: UInt64) {

@@ -34,6 +34,10 @@ import Testing
         /// The other voters that store entries.
         var storing: Set<NodeID> = [NodeID(2), NodeID(3)]
         var hasSpace = true
+        /// The error with which the log rejects every step.
+        var logFailure: LogError?
+        /// The reasons for which the node had to stop.
+        private(set) var failures: [String] = []
 
         init() {
             let servers = (1...3).map { Configuration.Server(id: NodeID($0), address: "node-\($0)", role: .voter) }
@@ -57,8 +61,10 @@ import Testing
             for _ in 0..<seconds * 10 {
                 self.now = self.now + .milliseconds(100)
                 self.core.advance(to: self.now)
-                while self.work() {}
-                notices += self.core.takeActions(now: self.now).notices.map(Self.text)
+                if (0..<1000).allSatisfy({ _ in self.work() }) { return ["the work does not end"] }
+                let actions = self.core.takeActions(now: self.now)
+                notices += actions.notices.map(Self.text)
+                if let failure = actions.failure { self.failures.append(failure) }
             }
             return notices
         }
@@ -70,6 +76,10 @@ import Testing
                 self.core.handle(.message(response, from: envelope.to), now: self.now)
             }
             guard let step = self.core.storage.nextStep else { return work != nil }
+            if let error = self.logFailure {
+                self.core.finishedStep(.failure(error))
+                return true
+            }
             guard case .append(let entries, let write) = step else {
                 self.core.finishedStep(.success(()))
                 return true
@@ -136,6 +146,15 @@ import Testing
         #expect(leader.core.raft.commitIndex == LogIndex(2), "the other voters commit the entry")
         leader.hasSpace = true
         #expect(leader.run(seconds: 60) == ["the log can grow"])
+    }
+
+    /// A scan or a sync can stop the log at any time, so Raft's next write may be the first to notice.
+    @Test(arguments: [LogError.damaged(file: "segment", offset: 0, reason: "a record is invalid"), .closed])
+    func writeToStoppedLogStopsTheNode(error: LogError) {
+        let leader = Leader()
+        leader.logFailure = error
+        #expect(leader.run(seconds: 8) == [])
+        #expect(leader.failures == [error.description])
     }
 
     /// A full disk can still have space for small entries.
