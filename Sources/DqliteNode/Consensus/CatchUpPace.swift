@@ -4,8 +4,8 @@ import DqliteRaft
 ///
 /// If clients write while a member catches up, the leader pauses before it sends more entries. The pause is usually
 /// twice as long as the member needed for the last entries, so that catching up is active for about a third of the
-/// time. If that is too slow for the member to catch up, the leader does not pause. If even that is too slow, it also
-/// sends more entries each time, up to a limit.
+/// time. The member must receive entries twice as fast as clients write, so the pause is shorter if necessary. If even
+/// that is too slow, the leader also sends more entries each time, up to a limit.
 struct CatchUpPace {
     /// When the waiting member gets more entries, or `nil` if no member is waiting.
     private(set) var due: MonotonicInstant?
@@ -28,9 +28,10 @@ struct CatchUpPace {
         guard proposed > 0, let begun = self.begun else { return }
         let duration = now - begun
         if duration > .seconds(1) { self.factor = 1 }
-        if sent > 3 * proposed {
-            self.due = now + min(duration * 2, Self.longestPause)
-        } else if sent <= proposed {
+        let surplus = Double(sent) / Double(2 * proposed) - 1
+        if surplus > 0 {
+            self.due = now + min(duration * min(2, surplus), Self.longestPause)
+        } else {
             self.factor = min(self.factor * 2, Self.largestFactor)
         }
     }

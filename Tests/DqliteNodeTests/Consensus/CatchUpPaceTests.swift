@@ -20,12 +20,12 @@ import Testing
 
     @Test func pauseLastsTwiceAsLongAsCatchingUp() {
         var pace = CatchUpPace()
-        pace.wait(sent: 100, proposed: 20, now: self.start)
+        pace.wait(sent: 100, proposed: 10, now: self.start)
         #expect(Self.isDue(&pace, self.start))
         let caughtUp = self.start + .milliseconds(10)
-        pace.wait(sent: 100, proposed: 20, now: caughtUp)
+        pace.wait(sent: 100, proposed: 10, now: caughtUp)
         // A second call during the pause does not extend the pause.
-        pace.wait(sent: 100, proposed: 20, now: caughtUp + .milliseconds(5))
+        pace.wait(sent: 100, proposed: 10, now: caughtUp + .milliseconds(5))
         #expect(pace.due == caughtUp + .milliseconds(20))
         #expect(Self.isDue(&pace, caughtUp + .milliseconds(19)) == false)
         #expect(Self.isDue(&pace, caughtUp + .milliseconds(20)))
@@ -33,9 +33,9 @@ import Testing
 
     @Test func pauseIsLimited() {
         var pace = CatchUpPace()
-        pace.wait(sent: 100, proposed: 20, now: self.start)
+        pace.wait(sent: 100, proposed: 10, now: self.start)
         _ = pace.isDue(now: self.start)
-        pace.wait(sent: 100, proposed: 20, now: self.start + .seconds(3))
+        pace.wait(sent: 100, proposed: 10, now: self.start + .seconds(3))
         #expect(pace.due == self.start + .seconds(3) + .milliseconds(100))
     }
 
@@ -56,7 +56,18 @@ import Testing
         #expect(pace.factor == 32 && pace.due == now)
         _ = pace.isDue(now: now)
         now = now + .milliseconds(10)
-        pace.wait(sent: 3200, proposed: 1000, now: now)
+        pace.wait(sent: 3200, proposed: 500, now: now)
         #expect(pace.due == now + .milliseconds(20))
+    }
+
+    /// Clients keep writing during a pause. A member that gains only a few percent would need minutes to catch up.
+    @Test(arguments: [210, 301, 400, 599, 600, 5000])
+    func memberReceivesTwiceAsFastAsClientsWrite(sent: Int) throws {
+        var pace = CatchUpPace()
+        pace.wait(sent: sent, proposed: 100, now: self.start)
+        _ = pace.isDue(now: self.start)
+        pace.wait(sent: sent, proposed: 100, now: self.start + .milliseconds(10))
+        let written = (try #require(pace.due) - self.start) / .milliseconds(10) * 100
+        #expect(Double(sent) >= 1.999 * written)
     }
 }
