@@ -215,8 +215,8 @@ let package = Package(
         .executableTarget(
             name: "crash-test",
             dependencies: [
-                "CSQLite", "DqliteClient", "DqliteLog", "DqliteProtocol", "DqliteRaft", "DqliteWire", "NodeProcess",
-                "TestSupport", .product(name: "ArgumentParser", package: "swift-argument-parser"),
+                "CSQLite", "DqliteClient", "DqliteLog", "DqliteProtocol", "DqliteRaft", "LogSimulation",
+                "NodeProcess", "TestSupport", .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
             ],
             path: "Tests/CrashTest", swiftSettings: settings),
@@ -316,8 +316,8 @@ let package = Package(
             name: "TestSupport", dependencies: ["DqliteThreads"], path: "Tests/TestSupport", swiftSettings: settings),
         // A simulated disk for logs, which can lose and tear writes.
         .target(
-            name: "LogSimulation", dependencies: ["DqliteLog", "TestSupport"], path: "Tests/LogSimulation",
-            swiftSettings: settings),
+            name: "LogSimulation", dependencies: ["DqliteLog", "DqliteProtocol", "DqliteWire", "TestSupport"],
+            path: "Tests/LogSimulation", swiftSettings: settings),
         // Simulated clusters in one process and in simulated time.
         .target(
             name: "DqliteSimulation",

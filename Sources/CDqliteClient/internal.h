@@ -136,6 +136,11 @@ struct dqlc_link {
     // Changes when bytes arrive, or when the socket accepts a part of a long request.
     uint64_t progress;
     uint64_t last_request_id;
+    // The session for exactly-once writes, or 0, and the cluster that it belongs to.
+    uint64_t write_session, cluster;
+    // The last applied index in a response, and when it arrived.
+    uint64_t applied_index;
+    int64_t applied_time;
     // The size of the last response, as it counts toward a window.
     size_t response_size;
     char address[DQLC_ADDRESS_SIZE];
@@ -162,6 +167,8 @@ struct dqlc_sql_traits {
     bool only_reads;
     // Whether one of the statements may be COMMIT.
     bool may_commit;
+    // Whether the text is the COMMIT of dqlite_client_commit().
+    bool ends_transaction;
 };
 
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql);
@@ -172,8 +179,8 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql);
 struct dqlc_call {
     // Whether it is safe to run the request twice.
     bool is_idempotent;
-    // Whether the request may commit the open transaction.
-    bool may_commit;
+    // Whether the request may commit the open transaction, and whether it is the last one of the transaction.
+    bool may_commit, ends_transaction;
     Dqlite__Response__BodyCase expected;
     uint64_t request_id;
     int64_t deadline;

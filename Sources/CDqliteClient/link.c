@@ -144,6 +144,10 @@ static int decode(struct dqlc_link *link, Dqlite__Response **response, struct dq
     consume(input, link->response_size);
 
     if (decoded->request_id != 0 && decoded->request_id <= link->last_request_id) {
+        if (decoded->applied_index > 0) {
+            link->applied_index = decoded->applied_index;
+            link->applied_time = dqlc_now();
+        }
         *response = decoded;
         return DQLITE_CLIENT_OK;
     }

@@ -1,12 +1,43 @@
-// Runs a request on the leader, and repeats it while that is safe.
+// Runs a request on the leader, and repeats it while that is safe. The rules are those of DqliteClient in Swift.
 #include "internal.h"
 
-// Decides whether the client sends a failed request again. The rule is that of Attempts in Swift.
+// See "Failures" in docs/protocol.md.
+enum { INTERRUPTED = 9, NO_RECEIPT = 1100 };
+// The age in milliseconds at which the client asks for a newer applied index before a write.
+enum { MAXIMUM_INDEX_AGE = 10000 };
+
+// Where an exactly-once write was sent.
+struct origin {
+    uint64_t cluster;
+    // The index of an entry that was committed before.
+    uint64_t floor;
+};
+
 static bool may_repeat(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     // The transaction has ended with its leader, so only the program can run it again.
     if (client->transaction || client->call.cancellation || !dqlc_is_about_leader(error)) return false;
     return client->call.is_idempotent || error->outcome == DQLITE_CLIENT_NOT_COMMITTED;
+}
+
+// Returns whether a leader may know more about a write than the client's error says.
+static bool is_resolvable(const dqlite_client *client) {
+    const struct dqlc_error *error = &client->error;
+    if (client->call.cancellation || client->is_in_doubt) return false;
+    // A node that stops interrupts the rows of a committed write.
+    return error->outcome == DQLITE_CLIENT_OUTCOME_UNKNOWN ||
+           (error->outcome == DQLITE_CLIENT_COMMITTED && error->sqlite_code == INTERRUPTED);
+}
+
+// Waits before the next attempt. Returns false if the deadline is too close, or if the call is interrupted.
+static bool back_off(dqlite_client *client, int64_t *backoff) {
+    int64_t until = dqlc_now() + dqlc_backoff(client, backoff);
+    if (until >= client->call.deadline) return false;
+    while (dqlc_now() < until && !atomic_load(&client->is_interrupted)) {
+        struct pollfd wake;
+        dqlc_wait(client, &wake, 0, until);
+    }
+    return !atomic_load(&client->is_interrupted);
 }
 
 static int ensure_connection(dqlite_client *client) {
@@ -19,12 +50,77 @@ static int ensure_connection(dqlite_client *client) {
     return client->error.code;
 }
 
-static int attempt(dqlite_client *client, Dqlite__Request *request, Dqlite__Response **response) {
-    // If the leader failed while the client was idle, a write that is not sent has a known outcome.
-    if (client->transaction ? client->call.may_commit : !client->call.is_idempotent) dqlc_check_connection(client);
-    int status = ensure_connection(client);
-    if (status == DQLITE_CLIENT_OK) status = dqlc_send(client, request);
+static int exchange(dqlite_client *client, Dqlite__Request *request, Dqlite__Response **response) {
+    int status = dqlc_send(client, request);
     return status == DQLITE_CLIENT_OK ? dqlc_receive(client, response) : status;
+}
+
+// Gets a recent applied index. With an old one, the outcome of the next write could stay unknown.
+static int refresh_index(dqlite_client *client) {
+    if (dqlc_now() - client->link->applied_time < MAXIMUM_INDEX_AGE) return DQLITE_CLIENT_OK;
+    Dqlite__LeaderRequest leader = DQLITE__LEADER_REQUEST__INIT;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.body_case = DQLITE__REQUEST__BODY_LEADER;
+    request.leader = &leader;
+    struct dqlc_call write = client->call;
+    client->call.is_idempotent = true;
+    client->call.expected = DQLITE__RESPONSE__BODY_SERVER;
+    Dqlite__Response *response;
+    int status = exchange(client, &request, &response);
+    if (status == DQLITE_CLIENT_OK) dqlc_response_free(response);
+    write.cancellation = client->call.cancellation;
+    client->call = write;
+    if (status != DQLITE_CLIENT_OK) return status;
+    if (write.cancellation) return dqlc_fail(&client->error, write.cancellation, "the write was not sent");
+    return ensure_connection(client);
+}
+
+static int
+attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, Dqlite__Response **response) {
+    bool may_commit = client->transaction ? client->call.may_commit : !client->call.is_idempotent;
+    // After a COMMIT in the program's own SQL, the program could continue with a session that no longer exists.
+    bool is_exactly_once = client->transaction ? client->call.ends_transaction : may_commit;
+    request->exactly_once_session = request->exactly_once_sequence = 0;
+    // If the leader failed while the client was idle, a write that is not sent has a known outcome.
+    if (may_commit) dqlc_check_connection(client);
+    int status = ensure_connection(client);
+    if (status == DQLITE_CLIENT_OK && is_exactly_once && client->link->write_session) status = refresh_index(client);
+    if (status != DQLITE_CLIENT_OK) return status;
+    const struct dqlc_link *link = client->link;
+    if (is_exactly_once && link->write_session) {
+        request->exactly_once_session = link->write_session;
+        request->exactly_once_sequence = link->last_request_id + 1;
+        *origin = (struct origin){link->cluster, link->applied_index};
+    }
+    return exchange(client, request, response);
+}
+
+// Asks the leader for the response of a write that has just failed. If there is none, the client's error remains, with
+// the outcome "not committed" if that is certain.
+static int
+resolve(dqlite_client *client, const Dqlite__Request *write, struct origin origin, Dqlite__Response **response) {
+    struct dqlc_error loss = client->error;
+    Dqlite__Request request = *write;
+    request.session_id = 0;
+    request.in_transaction = false;
+    request.resolve_after = origin.floor > 0 ? origin.floor : 1;
+    // Asking ends the exactly-once session of the write's connection.
+    dqlc_disconnect(client);
+    for (int64_t backoff = 0; dqlc_now() < client->call.deadline;) {
+        int status = client->link ? DQLITE_CLIENT_OK : dqlc_search(client);
+        if (status != DQLITE_CLIENT_OK || client->link->cluster != origin.cluster) break;
+        status = exchange(client, &request, response);
+        if (status == DQLITE_CLIENT_OK) return status;
+        const struct dqlc_error *error = &client->error;
+        if (error->sqlite_code == NO_RECEIPT) {
+            if (error->outcome == DQLITE_CLIENT_NOT_COMMITTED) loss.outcome = DQLITE_CLIENT_NOT_COMMITTED;
+            break;
+        }
+        if (error->outcome == DQLITE_CLIENT_COMMITTED && !is_resolvable(client)) return status;
+        if (client->call.cancellation || !back_off(client, &backoff)) break;
+    }
+    client->error = loss;
+    return loss.code;
 }
 
 int dqlc_run(
@@ -32,27 +128,31 @@ int dqlc_run(
     Dqlite__Response **response) {
     client->call.is_idempotent = traits.only_reads;
     client->call.may_commit = traits.may_commit;
+    client->call.ends_transaction = traits.ends_transaction;
     client->call.expected = expected;
     if (client->transaction) {
         request->session_id = client->transaction;
         request->in_transaction = true;
     }
     for (int64_t backoff = 0;;) {
-        int status = attempt(client, request, response);
+        struct origin origin = {0};
+        int status = attempt(client, request, &origin, response);
+        bool is_resolved = status != DQLITE_CLIENT_OK && request->exactly_once_session && is_resolvable(client);
+        if (is_resolved) status = resolve(client, request, origin, response);
         if (client->transaction && traits.may_commit &&
             (status == DQLITE_CLIENT_OK || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED)) {
             client->is_in_doubt = true;
         }
-        if (status == DQLITE_CLIENT_OK || !may_repeat(client)) return status;
-        int64_t until = dqlc_now() + dqlc_backoff(client, &backoff);
-        if (until >= client->call.deadline) return status;
-        while (dqlc_now() < until) {
+        if (status == DQLITE_CLIENT_OK) return status;
+        if (is_resolved && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED && !client->transaction) {
+            if (dqlc_now() < client->call.deadline && !client->call.cancellation) continue;
+        } else if (may_repeat(client)) {
+            if (back_off(client, &backoff)) continue;
             if (atomic_load(&client->is_interrupted)) {
                 return dqlc_fail(&client->error, DQLITE_CLIENT_INTERRUPTED, "interrupted");
             }
-            struct pollfd wake;
-            dqlc_wait(client, &wake, 0, until);
         }
+        return status;
     }
 }
 

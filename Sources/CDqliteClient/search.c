@@ -146,6 +146,8 @@ static int advance(struct search *search, struct probe *probe, bool is_ready) {
         const Dqlite__Response *opened = probe->responses[ASK_OPEN];
         if (opened->body_case == DQLITE__RESPONSE__BODY_DATABASE) {
             remember_members(client, probe->responses[ASK_MEMBERS]);
+            probe->link->write_session = opened->database->exactly_once_session;
+            probe->link->cluster = opened->database->cluster_number;
             client->link = probe->link;
             probe->link = NULL;
             return DQLITE_CLIENT_OK;

@@ -51,7 +51,8 @@ int dqlite_client_commit(dqlite_client *client) {
     if (!client->transaction) return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "no transaction is open");
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
-    status = run(client, client->transaction, "COMMIT", (struct dqlc_sql_traits){.may_commit = true});
+    struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
+    status = run(client, client->transaction, "COMMIT", traits);
     end(client);
     return status;
 }

@@ -3190,7 +3190,7 @@ const ProtobufCMessageDescriptor dqlite__database_digest__descriptor =
   (ProtobufCMessageInit) dqlite__database_digest__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[1] =
+static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[4] =
 {
   {
     "database_id",
@@ -3204,14 +3204,53 @@ static const ProtobufCFieldDescriptor dqlite__database_response__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "exactly_once_session",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseResponse, exactly_once_session),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_number",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseResponse, cluster_number),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "heartbeat_interval_ms",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseResponse, heartbeat_interval_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__database_response__field_indices_by_name[] = {
+  2,   /* field[2] = cluster_number */
   0,   /* field[0] = database_id */
+  1,   /* field[1] = exactly_once_session */
+  3,   /* field[3] = heartbeat_interval_ms */
 };
 static const ProtobufCIntRange dqlite__database_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 1 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
 {
@@ -3221,7 +3260,7 @@ const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
   "Dqlite__DatabaseResponse",
   "dqlite",
   sizeof(Dqlite__DatabaseResponse),
-  1,
+  4,
   dqlite__database_response__field_descriptors,
   dqlite__database_response__field_indices_by_name,
   1,  dqlite__database_response__number_ranges,

@@ -187,6 +187,141 @@ void   dqlite__checkpoint_command__free_unpacked
   assert(message->base.descriptor == &dqlite__checkpoint_command__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__writes_command__init
+                     (Dqlite__WritesCommand         *message)
+{
+  static const Dqlite__WritesCommand init_value = DQLITE__WRITES_COMMAND__INIT;
+  *message = init_value;
+}
+size_t dqlite__writes_command__get_packed_size
+                     (const Dqlite__WritesCommand *message)
+{
+  assert(message->base.descriptor == &dqlite__writes_command__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__writes_command__pack
+                     (const Dqlite__WritesCommand *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__writes_command__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__writes_command__pack_to_buffer
+                     (const Dqlite__WritesCommand *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__writes_command__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__WritesCommand *
+       dqlite__writes_command__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__WritesCommand *)
+     protobuf_c_message_unpack (&dqlite__writes_command__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__writes_command__free_unpacked
+                     (Dqlite__WritesCommand *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__writes_command__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__receipts__init
+                     (Dqlite__Receipts         *message)
+{
+  static const Dqlite__Receipts init_value = DQLITE__RECEIPTS__INIT;
+  *message = init_value;
+}
+size_t dqlite__receipts__get_packed_size
+                     (const Dqlite__Receipts *message)
+{
+  assert(message->base.descriptor == &dqlite__receipts__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__receipts__pack
+                     (const Dqlite__Receipts *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__receipts__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__receipts__pack_to_buffer
+                     (const Dqlite__Receipts *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__receipts__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__Receipts *
+       dqlite__receipts__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__Receipts *)
+     protobuf_c_message_unpack (&dqlite__receipts__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__receipts__free_unpacked
+                     (Dqlite__Receipts *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__receipts__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__receipt__init
+                     (Dqlite__Receipt         *message)
+{
+  static const Dqlite__Receipt init_value = DQLITE__RECEIPT__INIT;
+  *message = init_value;
+}
+size_t dqlite__receipt__get_packed_size
+                     (const Dqlite__Receipt *message)
+{
+  assert(message->base.descriptor == &dqlite__receipt__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__receipt__pack
+                     (const Dqlite__Receipt *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__receipt__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__receipt__pack_to_buffer
+                     (const Dqlite__Receipt *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__receipt__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__Receipt *
+       dqlite__receipt__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__Receipt *)
+     protobuf_c_message_unpack (&dqlite__receipt__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__receipt__free_unpacked
+                     (Dqlite__Receipt *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__receipt__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 static const ProtobufCFieldDescriptor dqlite__open_command__field_descriptors[1] =
 {
   {
@@ -428,5 +563,184 @@ const ProtobufCMessageDescriptor dqlite__checkpoint_command__descriptor =
   dqlite__checkpoint_command__field_indices_by_name,
   1,  dqlite__checkpoint_command__number_ranges,
   (ProtobufCMessageInit) dqlite__checkpoint_command__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__writes_command__field_descriptors[2] =
+{
+  {
+    "receipts",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WritesCommand, receipts),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "frames",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WritesCommand, frames),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__writes_command__field_indices_by_name[] = {
+  1,   /* field[1] = frames */
+  0,   /* field[0] = receipts */
+};
+static const ProtobufCIntRange dqlite__writes_command__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__writes_command__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.WritesCommand",
+  "WritesCommand",
+  "Dqlite__WritesCommand",
+  "dqlite",
+  sizeof(Dqlite__WritesCommand),
+  2,
+  dqlite__writes_command__field_descriptors,
+  dqlite__writes_command__field_indices_by_name,
+  1,  dqlite__writes_command__number_ranges,
+  (ProtobufCMessageInit) dqlite__writes_command__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__receipts__field_descriptors[1] =
+{
+  {
+    "receipts",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Receipts, n_receipts),
+    offsetof(Dqlite__Receipts, receipts),
+    &dqlite__receipt__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__receipts__field_indices_by_name[] = {
+  0,   /* field[0] = receipts */
+};
+static const ProtobufCIntRange dqlite__receipts__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__receipts__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.Receipts",
+  "Receipts",
+  "Dqlite__Receipts",
+  "dqlite",
+  sizeof(Dqlite__Receipts),
+  1,
+  dqlite__receipts__field_descriptors,
+  dqlite__receipts__field_indices_by_name,
+  1,  dqlite__receipts__number_ranges,
+  (ProtobufCMessageInit) dqlite__receipts__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__receipt__field_descriptors[5] =
+{
+  {
+    "session",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Receipt, session),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "sequence",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Receipt, sequence),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "result",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Receipt, response_case),
+    offsetof(Dqlite__Receipt, result),
+    &dqlite__result_response__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "failure",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Receipt, response_case),
+    offsetof(Dqlite__Receipt, failure),
+    &dqlite__failure_response__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "rows",
+    5,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Dqlite__Receipt, n_rows),
+    offsetof(Dqlite__Receipt, rows),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__receipt__field_indices_by_name[] = {
+  3,   /* field[3] = failure */
+  2,   /* field[2] = result */
+  4,   /* field[4] = rows */
+  1,   /* field[1] = sequence */
+  0,   /* field[0] = session */
+};
+static const ProtobufCIntRange dqlite__receipt__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor dqlite__receipt__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.Receipt",
+  "Receipt",
+  "Dqlite__Receipt",
+  "dqlite",
+  sizeof(Dqlite__Receipt),
+  5,
+  dqlite__receipt__field_descriptors,
+  dqlite__receipt__field_indices_by_name,
+  1,  dqlite__receipt__number_ranges,
+  (ProtobufCMessageInit) dqlite__receipt__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[36] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[38] =
 {
   {
     "request_id",
@@ -577,6 +577,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[36] =
     PROTOBUF_C_TYPE_BOOL,
     0,   /* quantifier_offset */
     offsetof(Dqlite__Request, in_transaction),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "resolve_after",
+    19,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, resolve_after),
     NULL,
     NULL,
     0,             /* flags */
@@ -846,52 +858,67 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[36] =
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "sends_heartbeats",
+    1000,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, sends_heartbeats),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
-  26,   /* field[26] = add */
-  27,   /* field[27] = assign */
+  27,   /* field[27] = add */
+  28,   /* field[28] = assign */
   12,   /* field[12] = batch */
   9,   /* field[9] = cancel */
-  15,   /* field[15] = client */
+  16,   /* field[16] = client */
   11,   /* field[11] = close_session */
-  30,   /* field[30] = cluster */
-  25,   /* field[25] = connect */
-  35,   /* field[35] = delete_database */
-  32,   /* field[32] = describe */
-  29,   /* field[29] = dump */
-  34,   /* field[34] = exactly_once_acknowledged */
+  31,   /* field[31] = cluster */
+  26,   /* field[26] = connect */
+  36,   /* field[36] = delete_database */
+  33,   /* field[33] = describe */
+  30,   /* field[30] = dump */
+  35,   /* field[35] = exactly_once_acknowledged */
   8,   /* field[8] = exactly_once_sequence */
   7,   /* field[7] = exactly_once_session */
-  19,   /* field[19] = exec */
-  22,   /* field[22] = exec_sql */
-  21,   /* field[21] = finalize */
+  20,   /* field[20] = exec */
+  23,   /* field[23] = exec_sql */
+  22,   /* field[22] = finalize */
   10,   /* field[10] = grant */
-  16,   /* field[16] = heartbeat */
+  17,   /* field[17] = heartbeat */
   13,   /* field[13] = in_transaction */
-  24,   /* field[24] = interrupt */
-  14,   /* field[14] = leader */
+  25,   /* field[25] = interrupt */
+  15,   /* field[15] = leader */
   5,   /* field[5] = maximum_staleness_ms */
   6,   /* field[6] = minimum_commit_index */
-  17,   /* field[17] = open */
-  18,   /* field[18] = prepare */
-  20,   /* field[20] = query */
-  23,   /* field[23] = query_sql */
+  18,   /* field[18] = open */
+  19,   /* field[19] = prepare */
+  21,   /* field[21] = query */
+  24,   /* field[24] = query_sql */
   4,   /* field[4] = read_consistency */
-  28,   /* field[28] = remove */
+  29,   /* field[29] = remove */
   0,   /* field[0] = request_id */
+  14,   /* field[14] = resolve_after */
+  37,   /* field[37] = sends_heartbeats */
   1,   /* field[1] = session_id */
   2,   /* field[2] = timeout_ms */
-  31,   /* field[31] = transfer */
-  33,   /* field[33] = weight */
+  32,   /* field[32] = transfer */
+  34,   /* field[34] = weight */
   3,   /* field[3] = window */
 };
-static const ProtobufCIntRange dqlite__request__number_ranges[4 + 1] =
+static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
 {
   { 1, 0 },
-  { 20, 14 },
-  { 276, 34 },
-  { 300, 35 },
-  { 0, 36 }
+  { 19, 14 },
+  { 276, 35 },
+  { 300, 36 },
+  { 1000, 37 },
+  { 0, 38 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -901,10 +928,10 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  36,
+  38,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
-  4,  dqlite__request__number_ranges,
+  5,  dqlite__request__number_ranges,
   (ProtobufCMessageInit) dqlite__request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -1066,7 +1093,7 @@ const ProtobufCMessageDescriptor dqlite__batch_request__descriptor =
   (ProtobufCMessageInit) dqlite__batch_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[16] =
+static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[17] =
 {
   {
     "request_id",
@@ -1099,6 +1126,18 @@ static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[16] =
     PROTOBUF_C_TYPE_BOOL,
     0,   /* quantifier_offset */
     offsetof(Dqlite__Response, more),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "applied_index",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Response, applied_index),
     NULL,
     NULL,
     0,             /* flags */
@@ -1262,29 +1301,30 @@ static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[16] =
   },
 };
 static const unsigned dqlite__response__field_indices_by_name[] = {
-  4,   /* field[4] = batch */
-  3,   /* field[3] = blocked */
+  3,   /* field[3] = applied_index */
+  5,   /* field[5] = batch */
+  4,   /* field[4] = blocked */
   1,   /* field[1] = commit_index */
-  9,   /* field[9] = database */
-  13,   /* field[13] = empty */
-  5,   /* field[5] = failure */
-  14,   /* field[14] = files */
-  15,   /* field[15] = metadata */
+  10,   /* field[10] = database */
+  14,   /* field[14] = empty */
+  6,   /* field[6] = failure */
+  15,   /* field[15] = files */
+  16,   /* field[16] = metadata */
   2,   /* field[2] = more */
   0,   /* field[0] = request_id */
-  11,   /* field[11] = result */
-  12,   /* field[12] = rows */
-  6,   /* field[6] = server */
-  8,   /* field[8] = servers */
-  10,   /* field[10] = statement */
-  7,   /* field[7] = welcome */
+  12,   /* field[12] = result */
+  13,   /* field[13] = rows */
+  7,   /* field[7] = server */
+  9,   /* field[9] = servers */
+  11,   /* field[11] = statement */
+  8,   /* field[8] = welcome */
 };
 static const ProtobufCIntRange dqlite__response__number_ranges[3 + 1] =
 {
   { 1, 0 },
-  { 10, 3 },
-  { 20, 5 },
-  { 0, 16 }
+  { 10, 4 },
+  { 20, 6 },
+  { 0, 17 }
 };
 const ProtobufCMessageDescriptor dqlite__response__descriptor =
 {
@@ -1294,7 +1334,7 @@ const ProtobufCMessageDescriptor dqlite__response__descriptor =
   "Dqlite__Response",
   "dqlite",
   sizeof(Dqlite__Response),
-  16,
+  17,
   dqlite__response__field_descriptors,
   dqlite__response__field_indices_by_name,
   3,  dqlite__response__number_ranges,

@@ -1,3 +1,4 @@
+public import DqliteClient
 public import DqliteNode
 
 #if canImport(FoundationEssentials)
@@ -23,6 +24,13 @@ public struct DqliteConfiguration: Sendable {
     public var node: DqliteNodeConfiguration
     /// The time limit for a call, including all retries. ``DqliteCallOptions`` can override it for a single call.
     public var callTimeout: Duration = .seconds(5)
+    /// The settings of the client. The database replaces the seeds, the name, and the `callTimeout` in them. By default,
+    /// the client accepts the largest row that a node can send.
+    public var client: DqliteClientConfiguration = {
+        var client = DqliteClientConfiguration(seeds: [], database: "")
+        client.connection.maximumRowSize = client.connection.maximumFrameSize
+        return client
+    }()
     /// The result of reading the variables, or `nil` if the program created the configuration.
     var settings: NodeSettings?
     /// The reason why the configuration could not be read, or `nil`.

@@ -68,8 +68,8 @@ public final class DqliteDatabase: Service {
         case .join(let others, _): members += others
         default: break
         }
-        var client = DqliteClientConfiguration(seeds: members, database: name)
-        client.callTimeout = configuration.callTimeout
+        var client = configuration.client
+        (client.seeds, client.database, client.callTimeout) = (members, name, configuration.callTimeout)
         self.client = DqliteClient(configuration: client, logger: logger) { [weak node] address in
             guard let access = node?.localAccess, access.address == address.description else { return nil }
             return EmbeddedNode(access: access)
@@ -87,6 +87,13 @@ public final class DqliteDatabase: Service {
 
     /// The status of the node, or `nil` if it is not running.
     public var status: DqliteNode.Status? { self.node.status }
+
+    /// Returns a stream of the current leadership and every later change. See ``DqliteNode/leadershipChanges()``.
+    ///
+    /// - Throws: ``DqliteNodeError/Code/stopped`` if the node is not running; see ``waitUntilReady()``.
+    public func leadershipChanges() throws(DqliteNodeError) -> AsyncStream<DqliteNode.Leadership> {
+        try self.node.leadershipChanges()
+    }
 
     /// Whether the database can currently serve requests. This runs a query, so it is suitable for a health check.
     public var isReady: Bool {
@@ -201,9 +208,31 @@ public final class DqliteDatabase: Service {
 }
 
 extension DqliteDatabase: DqliteQueryable {
+    /// Whether a call would run before the migrations.
+    private var isMigrating: Bool { !self.migrations.migrations.isEmpty && !self.readiness.isReady }
+
+    /// Waits until the migrations are applied, but no longer than the timeout of a call.
+    private func awaitMigrations(_ options: DqliteCallOptions, _ file: String, _ line: Int) async throws(DqliteError) {
+        let hasEnded = await withTaskGroup(of: Bool.self) { group in
+            // If the database has stopped, the call itself reports that.
+            group.addTask { (try? await self.readiness.wait()) != nil || !Task.isCancelled }
+            group.addTask {
+                try? await Task.sleep(for: options.timeout ?? self.configuration.callTimeout)
+                return false
+            }
+            defer { group.cancelAll() }
+            return await group.next() ?? false
+        }
+        guard !hasEnded else { return }
+        throw DqliteError(
+            Task.isCancelled ? .cancelled : .noLeader,
+            message: "the migrations are not applied yet; they need run() and a leader", file: file, line: line)
+    }
+
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
+        if self.isMigrating { try await self.awaitMigrations(options, file, line) }
         if options.readConsistency?.acceptsAnyNode == true, let access = self.node.localAccess, !access.isLeader,
             let address = DqliteAddress(access.address),
             let rows = try await self.reader.query(query, at: address, options: options, file: file, line: line)
@@ -216,13 +245,15 @@ extension DqliteDatabase: DqliteQueryable {
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        try await self.client.execute(query, options: options, file: file, line: line)
+        if self.isMigrating { try await self.awaitMigrations(options, file, line) }
+        return try await self.client.execute(query, options: options, file: file, line: line)
     }
 
     public func withTransaction<Value>(
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        try await self.client.withTransaction(mode, retry: retry, options: options, file: file, line: line, body)
+        if self.isMigrating { try await self.awaitMigrations(options, file, line) }
+        return try await self.client.withTransaction(mode, retry: retry, options: options, file: file, line: line, body)
     }
 }

@@ -9,6 +9,8 @@ import Synchronization
 struct EmbeddedNode: LocalNode {
     let access: LocalAccess
 
+    var appliedIndex: UInt64 { self.access.appliedIndex }
+
     func openSession(
         database: String, isStateless: Bool, needsLeader: Bool
     ) -> Result<any LocalSession, LocalFailure> {
@@ -61,6 +63,8 @@ final class EmbeddedSession: LocalSession, ResponseSink {
 
     // MARK: From the client
 
+    func opened() -> DatabaseResponse { self.access.opened(self.session) }
+
     func read(_ query: DqliteQuery, sizeLimit: Int) -> RowMemory? {
         let start = NIODeadline.now()
         let rows = self.session.run(EmbeddedRead(query: query, sizeLimit: sizeLimit), isCurrent: false)
@@ -79,23 +83,22 @@ final class EmbeddedSession: LocalSession, ResponseSink {
         guard isStale || self.access.isLeader else { return self.failure(.notLeader) }
         // The engine closes its sessions when the node stops or installs a snapshot. The client then opens a new one.
         guard !self.session.isOver else { return self.failure(.sessionClosed) }
-        guard isStale else { return self.start(request, isCurrent: request.header.readConsistency == .leader) }
+        guard isStale else { return self.start(request) }
         let bound = Duration.milliseconds(Int64(clamping: request.header.maximumStalenessMilliseconds))
         self.access.confirmFreshness(within: bound) { result in
             switch result {
-            case .success: self.start(request, isCurrent: true)
+            case .success: self.start(request)
             case .failure(let error): self.failure(error)
             }
         }
     }
 
-    private func start(_ request: LocalRequest, isCurrent: Bool) {
+    private func start(_ request: LocalRequest) {
         let timeout = request.header.timeoutMilliseconds
+        let context = RequestContext(
+            request.header, timeout: timeout == 0 ? nil : .milliseconds(Int64(clamping: timeout)))
         // The engine checks that this node is still the leader after it has opened the read's snapshot (rule 28).
-        self.session.run(
-            request.kind, revision: 0, request: Body(buffer: request.body),
-            timeout: timeout == 0 ? nil : .milliseconds(Int64(clamping: timeout)),
-            requiresTransaction: request.header.inTransaction, isCurrent: isCurrent, sink: self)
+        self.session.run(request.kind, revision: 0, request: Body(buffer: request.body), context: context, sink: self)
     }
 
     func resume() { self.session.resume() }

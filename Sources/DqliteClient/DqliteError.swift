@@ -8,7 +8,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         enum Base: String, Hashable, Sendable {
             case cancelled, deadlineExceeded, connectFailed, connectionClosed, notLeader, leadershipLost, sqlite
             case protocolViolation, decoding, invalidQuery, invalidConfiguration, tooManyRequests, rowTooLarge
-            case transactionEnded, transactionInProgress, resultNotRead
+            case transactionEnded, transactionInProgress, resultNotRead, rowsAlreadyRead
             case noLeader, clientIsShutDown, noRow, severalRows, invalidMigration, schemaMismatch
         }
 
@@ -50,6 +50,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         /// The calling task has not finished reading the result of an earlier query on this connection, so the new
         /// request would wait forever.
         public static var resultNotRead: Code { Code(base: .resultNotRead) }
+        /// The program iterates over a result for the second time.
+        public static var rowsAlreadyRead: Code { Code(base: .rowsAlreadyRead) }
         /// The client found no leader in time.
         public static var noLeader: Code { Code(base: .noLeader) }
         /// The client has stopped.
@@ -153,14 +155,19 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     var transactionID: UInt64? { self.content.transactionID }
 
     /// The code, the result code, the outcome, and the source location, without SQL or data. If a constraint was
-    /// violated or a table is missing, its name is included.
+    /// violated, or if a table or a column is missing or cannot be decoded, its name is included.
     public var description: String {
         var text = "DqliteError(\(self.code)"
         if let server = self.server {
             text += " \(server.resultCodeName ?? "\(server.extendedResultCode)")"
-            if self.violatedConstraint != nil || server.message.hasPrefix("no such table: ") {
+            if self.violatedConstraint != nil
+                || ["no such table: ", "no such column: "].contains(where: server.message.hasPrefix)
+            {
                 text += ": \(server.message)"
             }
+        }
+        if let column = (self.underlyingError as? DqliteDecodingError)?.columnName, !column.isEmpty {
+            text += ": column \(column)"
         }
         if self.outcome != .notCommitted { text += ", outcome: \(self.outcome)" }
         return text + " at \(self.file):\(self.line))"

@@ -121,7 +121,8 @@ public final class Engine: Sendable {
             clock: self.clock, replicator: replicator,
             temporaryFiles: TemporaryFiles(limit: configuration.maximumTemporarySize),
             sessionMemory: SessionMemory(limit: configuration.maximumSessionMemory),
-            damaged: DamagedDatabases(hasOtherCopies: configuration.hasOtherCopies, events: events), events: events)
+            damaged: DamagedDatabases(hasOtherCopies: configuration.hasOtherCopies, events: events),
+            receipts: ReceiptStore(limit: configuration.maximumReceiptMemory), events: events)
         self.state = Mutex(State(checkpoints: checkpoints))
         self.recoveryTarget = checkpoints.values.reduce(.zero) { $1.intent > $1.done ? max($0, $1.intent) : $0 }
         guard self.pool.start(), self.lanePool.start(), self.checkpointPool.start(), self.clock.start() else {
@@ -171,6 +172,9 @@ public final class Engine: Sendable {
                 message: "entry \(index) was written by a newer version, and cannot be read: \(error)")
         }
         let name = try DatabaseName(entry: frames.database, at: index).file
+        // Keep the receipts even if the file already has the pages.
+        self.parts.receipts.begin(after: index.previous)
+        if let receipts = frames.receipts { self.parts.receipts.add(Array(receipts), of: DatabaseKey(name), at: index) }
         defer { self.state.withLock { $0.applying = nil } }
         do throws(EngineError) {
             let database = try self.state.withLock { state throws(EngineError) in
@@ -192,7 +196,10 @@ public final class Engine: Sendable {
     }
 
     /// Skips a committed entry that is not a command. All entries before it must have been applied.
-    public func skip(_ index: LogIndex) { self.state.withLock { $0.appliedIndex = max($0.appliedIndex, index) } }
+    public func skip(_ index: LogIndex) {
+        self.parts.receipts.begin(after: index)
+        self.state.withLock { $0.appliedIndex = max($0.appliedIndex, index) }
+    }
 
     /// Allows clients to open sessions. Call this after applying all committed entries that the files may lack.
     ///
@@ -221,57 +228,6 @@ public final class Engine: Sendable {
     public func finishRecoveryOnce() throws(EngineError) {
         if self.state.withLock({ $0.isRecovering }) { try self.finishRecovery() }
     }
-
-    /// Lets sessions write, because this node is the leader. Call this after the first entry of `term` is committed and
-    /// applied.
-    public func lead(in term: Term) {
-        let databases = self.state.withLock { state in
-            state.term = term
-            return state.databases.values.map(\.database)
-        }
-        for database in databases { database.lead(in: term) }
-    }
-
-    /// Discards open transactions and everything that was not proposed. Call this when the node loses leadership,
-    /// before applying any entry from another leader.
-    public func stepDown() {
-        let databases = self.state.withLock { state in
-            state.term = nil
-            return state.databases.values.map(\.database)
-        }
-        for database in databases { database.stepDown() }
-    }
-
-    /// Prepares a leadership transfer. Stops admitting transactions, rolls back open ones, and waits until everything
-    /// that was committed on overlays is applied. After the transfer, call ``stepDown()``, or ``resumeWrites()`` if it
-    /// failed. Do not call this on a thread of the engine.
-    ///
-    /// - Returns: `true` if all writes finished in time.
-    public func pause(atMost limit: Duration) -> Bool {
-        let end = Instant.now + limit
-        self.beginPause()
-        return self.openDatabases.allSatisfy { database in
-            database.settled.withLock {
-                while !database.isIdle {
-                    guard Instant.now < end else { return false }
-                    // Wait only briefly, because the lane does not signal when it becomes idle.
-                    _ = database.settled.wait(atMost: .milliseconds(2))
-                }
-                return true
-            }
-        }
-    }
-
-    /// Does the same as ``pause(atMost:)``, but does not wait. ``isIdle`` becomes `true` when all writes have finished.
-    package func beginPause() { for database in self.openDatabases { database.pause() } }
-
-    /// Whether all admitted transactions are committed and applied, and no checkpoint is running.
-    package var isIdle: Bool { self.openDatabases.allSatisfy(\.isIdle) }
-
-    private var openDatabases: [Database] { self.state.withLock { $0.databases.values.map(\.database) } }
-
-    /// Admits transactions again.
-    public func resumeWrites() { for database in self.openDatabases { database.resumeWrites() } }
 
     /// Tells the log which entries it may remove, because no database file needs them anymore.
     private func releaseEntries() {

@@ -124,6 +124,9 @@ public struct EngineConfiguration: Sendable {
     /// Returns whether another node can take over if a file is damaged. It must not block or call the engine.
     package var hasOtherCopies: @Sendable () -> Bool = { false }
 
+    /// The memory for the receipts of exactly-once writes, in bytes.
+    package var maximumReceiptMemory = 16 << 20
+
     /// Replacements for the system calls that change files, for tests.
     package var fileCalls: FileCalls?
     /// Whether the file system ignores the case and the Unicode form of names, for tests. If `nil`, the engine finds

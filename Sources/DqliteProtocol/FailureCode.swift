@@ -54,6 +54,10 @@ public enum FailureCode {
     public static let databaseNotFound: UInt64 = 1002
     /// A code of dqlite: the node does not support the request, its revision, or its format, or cannot decode it.
     public static let malformedRequest: UInt64 = 1005
+    /// An exactly-once write has no receipt. The outcome says whether that proves that it was not committed.
+    public static let noReceipt: UInt64 = 1100
+    /// An exactly-once write is committed, but its receipt does not contain the response.
+    public static let responseLost: UInt64 = 1101
     /// SQLITE_IOERR_NOT_LEADER, which dqlite defines: only the leader can handle the request.
     public static let notLeader: UInt64 = 10250
     /// SQLITE_IOERR_LEADERSHIP_LOST, which dqlite defines: the write may or may not be committed.

@@ -9,6 +9,8 @@ public struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable, 
 
     /// The version of nodes that do not report one. No older node can be a member.
     public static let oldest = ClusterVersion(rawValue: 2)
+    /// The first version whose entries can contain the receipts of exactly-once writes.
+    package static let receipts = ClusterVersion(rawValue: 3)
     /// The newest version that this program supports.
     public static let newest = ClusterVersion(rawValue: 3)
 

@@ -33,7 +33,8 @@ static void *write_until_done(void *argument) {
         dqlite_client_rollback(client);
         outcomes[id] = (char)(status == DQLITE_CLIENT_OK ? ACKNOWLEDGED : dqlite_client_error_outcome(client));
         if (status == DQLITE_CLIENT_OK) acknowledged[writer]++;
-        CHECK_CLIENT(outcomes[id] != DQLITE_CLIENT_NOT_COMMITTED || dqlite_client_error_is_temporary(client));
+        // Only a transaction that was open when its leader died fails, and then it is certainly not committed.
+        CHECK_CLIENT(status == DQLITE_CLIENT_OK || (uses_transactions && dqlite_client_error_is_temporary(client)));
     }
     dqlite_client_finalize(insert);
     dqlite_client_close(client);
@@ -81,17 +82,14 @@ static void counter_matches_the_outcomes(dqlite_client *client) {
     while (!count_writes(select, counts, &counter)) CHECK_CLIENT(dqlite_client_error_is_temporary(client));
     dqlite_client_finalize(select);
     for (int id = 1; id <= last_write; id++) {
-        if (outcomes[id] == ACKNOWLEDGED) CHECK(counts[id] == 1);
-        if (outcomes[id] == DQLITE_CLIENT_NOT_COMMITTED) CHECK(counts[id] == 0);
-        CHECK(counts[id] <= 1);
+        CHECK(counts[id] == (outcomes[id] == ACKNOWLEDGED));
         total += counts[id];
         by_outcome[(int)outcomes[id]]++;
     }
     CHECK(counter == total);
     fprintf(
-        stderr, "    counter %lld: %lld acknowledged, %lld not committed, %lld unknown\n", (long long)counter,
-        (long long)by_outcome[ACKNOWLEDGED], (long long)by_outcome[DQLITE_CLIENT_NOT_COMMITTED],
-        (long long)by_outcome[DQLITE_CLIENT_OUTCOME_UNKNOWN]);
+        stderr, "    counter %lld: %lld acknowledged, %lld not committed\n", (long long)counter,
+        (long long)by_outcome[ACKNOWLEDGED], (long long)by_outcome[DQLITE_CLIENT_NOT_COMMITTED]);
 }
 
 void test_failover(const char *members) {

@@ -112,7 +112,7 @@ def test_examples(dqlite, flags):
         expect(run("./visits", cluster.members, "1").split()[0], "1")
         with started("./visits", cluster.members, "1000000000") as visits:
             first_leader = None
-            for number, line in enumerate(visits.stdout, 1):
+            for number, line in enumerate(visits.stdout, 2):
                 total, *_, leader = line.split()
                 expect(int(total), number)
                 if not first_leader:

@@ -1,8 +1,8 @@
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
-import DqliteWire
 import Foundation
+import LogSimulation
 
 /// Rebuilds databases from a log, page by page and without the engine.
 enum Replay {
@@ -35,10 +35,7 @@ enum Replay {
             for entry in try log.entries(in: index...status.lastIndex, maximumSize: 8 << 20) {
                 index = entry.index.next
                 guard entry.kind == .command else { continue }
-                let command = try entry.data.withUnsafeBytes { bytes in
-                    var reader = WordReader(bytes, message: "FramesCommand")
-                    return try FramesCommand(dqlite: &reader, revision: 0)
-                }
+                let command = try FramesCommand(entry: entry.data)
                 for (position, number) in command.pageNumbers.enumerated() {
                     let page = Array(command.pages[position * self.pageSize..<(position + 1) * self.pageSize])
                     if number == 1 { sizes[command.name] = page[28..<32].reduce(0) { $0 << 8 | Int($1) } }

@@ -11,7 +11,9 @@ import Testing
 /// Tests requests to a node in the same process.
 @Suite struct LocalTransportTests {
     private func transport(_ node: FakeLocalNode, _ loop: EmbeddedEventLoop) -> LocalTransport {
-        LocalTransport(node: node, limits: ConnectionLimits(DqliteConnectionConfiguration()), eventLoop: loop)
+        var configuration = DqliteConnectionConfiguration()
+        configuration.maximumQueuedRequests = 32
+        return LocalTransport(node: node, limits: ConnectionLimits(configuration), eventLoop: loop)
     }
 
     private func submit(
@@ -112,6 +114,7 @@ private final class FakeLocalNode: LocalNode {
     let endsInterruptedRequests = Mutex(false)
     private let state = Mutex(Counts())
 
+    var appliedIndex: UInt64 { 0 }
     var counts: Counts { self.state.withLock { $0 } }
 
     func openSession(
@@ -134,6 +137,7 @@ private final class FakeLocalNode: LocalNode {
 
         init(node: FakeLocalNode) { self.node = node }
 
+        func opened() -> DatabaseResponse { DatabaseResponse() }
         func read(_: DqliteQuery, sizeLimit _: Int) -> RowMemory? { nil }
 
         func run(_ request: LocalRequest, for receiver: any LocalReceiver) {

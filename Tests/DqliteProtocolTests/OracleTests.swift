@@ -113,8 +113,8 @@ import Testing
             guard canonical != bytes || fields.count > 1 else { continue }
             var shuffled = fields.shuffled(using: &random)
             let expected = try message.oracle.throughSwiftProtobuf(shuffled.flatMap(\.self))
-            // Field 1000, which no message has, as a varint, as bytes, and as 32 bits.
-            for unknown: [UInt8] in [[0xc0, 0x3e, 0x96, 0x01], [0xc2, 0x3e, 2, 7, 7], [0xc5, 0x3e, 1, 2, 3, 4]] {
+            // Field 2000, which no message has, as a varint, as bytes, and as 32 bits.
+            for unknown: [UInt8] in [[0x80, 0x7d, 0x96, 0x01], [0x82, 0x7d, 2, 7, 7], [0x85, 0x7d, 1, 2, 3, 4]] {
                 shuffled.insert(unknown, at: Int.random(in: 0...shuffled.count, using: &random))
             }
             let ours = try type.decode(protobuf: shuffled.flatMap(\.self)).protobufBytes()

@@ -1,13 +1,14 @@
 import DqliteRaft
 import TestSupport
 
-/// A client that sends one request at a time. It never retries a request whose outcome is unknown.
+/// A client that sends one request at a time. If the outcome of a write is unknown, it asks for its receipt.
 final class Client {
     unowned let cluster: Cluster
     let index: Int
     /// The index of the node that receives the next request.
     private var target: Int
     private var pending: UInt64?
+    private var isResolving = false
 
     init(index: Int, cluster: Cluster) {
         self.cluster = cluster
@@ -45,15 +46,15 @@ final class Client {
         self.cluster.after(self.cluster.plan.requestTimeout) { [self] in
             guard self.pending == id else { return }
             self.target = self.cluster.random.below(self.cluster.hosts.count)
-            self.end(id, .unknown)
+            self.lost(id)
         }
     }
 
     func receive(_ response: Response, to id: UInt64) {
-        guard self.pending == id else { return }
+        guard self.pending == id, !self.isResolving else { return }
         switch response {
         case .committed(let results, let version): self.end(id, .committed(results, version: version))
-        case .unknown: self.end(id, .unknown)
+        case .unknown: self.lost(id)
         case .notCommitted(let leader):
             let known = leader.map { Int($0.rawValue) - 1 }
             self.target = known ?? self.cluster.random.below(self.cluster.hosts.count)
@@ -61,8 +62,28 @@ final class Client {
         }
     }
 
+    private func lost(_ id: UInt64) {
+        guard !self.isResolving else { return }
+        guard self.cluster.writes[id] != nil else { return self.end(id, .unknown) }
+        self.isResolving = true
+        self.resolve(id, attempts: 4)
+    }
+
+    /// Asks all nodes, so that even one that only believes to be the leader gets the question.
+    private func resolve(_ id: UInt64, attempts: Int) {
+        guard self.pending == id else { return }
+        guard attempts > 0, let write = self.cluster.writes[id] else { return self.end(id, .unknown) }
+        for node in self.cluster.hosts.compactMap(\.node) {
+            node.after(.zero...(.milliseconds(2))) { [self] in
+                (node.database as? EngineDatabase)?.resolve(write) { if self.pending == id { self.end(id, $0) } }
+            }
+        }
+        self.cluster.after(self.cluster.plan.requestTimeout) { [self] in self.resolve(id, attempts: attempts - 1) }
+    }
+
     private func end(_ id: UInt64, _ outcome: History.Outcome, isLeaderKnown: Bool = true) {
         self.pending = nil
+        self.isResolving = false
         self.cluster.completed(id, outcome)
         if self.cluster.areClientsActive { self.think(longer: !isLeaderKnown) }
     }

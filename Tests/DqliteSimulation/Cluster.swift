@@ -21,6 +21,8 @@ final class Cluster: @unchecked Sendable {
     var checks: Checks
     var history = History()
     var counter: UInt64 = 0
+    /// The exactly-once writes that nodes have received, by the IDs of their transactions.
+    var writes: [UInt64: SentWrite] = [:]
     /// The newest database version in any response of a leader.
     private var newestVersion: UInt64 = 0
     private var lastElement: UInt64 = 0

@@ -14,7 +14,9 @@ struct EmbeddedNodeTests {
     private func withDatabase(_ body: (DqliteDatabase) async throws -> Void) async throws {
         try await withTemporaryDirectory { path in
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-            let database = DqliteDatabase("test", configuration: .init(dataDirectory: path + "/data"), logger: logger)
+            var configuration = DqliteConfiguration(dataDirectory: path + "/data")
+            configuration.client.connection.maximumRowSize = 16 << 20
+            let database = DqliteDatabase("test", configuration: configuration, logger: logger)
             let group = ServiceGroup(services: [database], logger: logger)
             async let running: Void = group.run()
             try await database.waitUntilReady()

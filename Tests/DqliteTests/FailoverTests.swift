@@ -32,6 +32,23 @@ struct FailoverTests {
         }
     }
 
+    @Test func clientReplacesDeadMember() async throws {
+        try await DqliteTestCluster.with(migrations: Self.migrations) { cluster, database in
+            let leader = try await cluster.leader()
+            let dead: UInt64 = leader == 3 ? 2 : 3
+            let address = cluster.addresses[Int(dead) - 1]
+            cluster.kill(dead)
+            try await database.withConnection { connection in
+                try await connection.removeMember(dead)
+                #expect(try await connection.cluster().map(\.id).sorted() == [1, 2, 3].filter { $0 != dead })
+                try await connection.addMember(7, at: address)
+                #expect(try await connection.cluster().contains(DqliteServer(id: 7, address: address, role: .spare)))
+                try await connection.assign(.standby, to: 7)
+                #expect(try await connection.cluster().first { $0.id == 7 }?.role == .standby)
+            }
+        }
+    }
+
     @Test func wipedNodeGetsItsDataBack() async throws {
         try await DqliteTestCluster.with(migrations: Self.migrations) { cluster, database in
             try await database.execute("INSERT INTO book (title) VALUES ('Earthsea')")

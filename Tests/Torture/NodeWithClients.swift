@@ -29,6 +29,7 @@ struct NodeWithClients: AsyncParsableCommand {
         var began: ContinuousClock.Instant
         var seed: UInt64
         var logLevel: String
+        var runsCounter: Bool?
     }
 
     /// The clients for each workload.
@@ -46,18 +47,10 @@ struct NodeWithClients: AsyncParsableCommand {
         // The numbers of processes must not overlap.
         let process = settings.node << 16 + settings.start
         let run = RunState(began: settings.began, lastNumber: process << 32)
-        let workloads = try run.workloads(journal: settings.journal)
-        let first = DqliteDatabase(
-            workloads[0].database, configuration: Self.configuration(settings), logger: logger)
-        let databases = [first] + workloads.dropFirst().map { DqliteDatabase($0.database, on: first) }
-        let clients = zip(workloads, databases).flatMap { workload, database in
-            (0..<Self.clients).map { _ in (workload, database.client) }
-        }
-        let load = Load(
-            node: first, run: run, seed: settings.seed,
-            clients: clients.enumerated().map { index, client in
-                (client.0, WorkloadClient(number: process << 8 + index, client: client.1))
-            })
+        let (databases, clients) =
+            try settings.runsCounter == true
+            ? Self.counter(settings, run, logger) : Self.workloads(settings, run, process: process, logger)
+        let load = Load(node: databases[0], run: run, clients: clients)
         let group = ServiceGroup(
             services: databases + [load], gracefulShutdownSignals: [.sigterm, .sigint], logger: logger)
         do {
@@ -66,6 +59,37 @@ struct NodeWithClients: AsyncParsableCommand {
             printLine("torture: \(error)")
             throw ExitCode.failure
         }
+    }
+
+    private typealias Client = @Sendable () async -> Void
+
+    private static func workloads(
+        _ settings: Settings, _ run: RunState, process: Int, _ logger: Logger
+    ) throws -> ([DqliteDatabase], [Client]) {
+        let workloads = try run.workloads(journal: settings.journal)
+        let first = DqliteDatabase(workloads[0].database, configuration: Self.configuration(settings), logger: logger)
+        let databases = [first] + workloads.dropFirst().map { DqliteDatabase($0.database, on: first) }
+        var clients: [Client] = []
+        for (workload, database) in zip(workloads, databases) {
+            for _ in 0..<Self.clients {
+                let client = WorkloadClient(number: process << 8 + clients.count, client: database.client)
+                clients.append { await client.run(workload, seed: settings.seed, run: run) }
+            }
+        }
+        return (databases, clients)
+    }
+
+    private static func counter(
+        _ settings: Settings, _ run: RunState, _ logger: Logger
+    ) throws -> ([DqliteDatabase], [Client]) {
+        let journal = try Journal(path: settings.journal + CounterClient.database)
+        let database = DqliteDatabase(
+            CounterClient.database, configuration: Self.configuration(settings), migrations: CounterClient.migrations,
+            logger: logger)
+        let clients = [false, false, true].map { usesTransactions -> Client in
+            { await CounterClient(database: database, journal: journal, usesTransactions: usesTransactions).run(run) }
+        }
+        return ([database], clients)
     }
 
     private static func configuration(_ settings: Settings) -> DqliteConfiguration {
@@ -83,17 +107,14 @@ struct NodeWithClients: AsyncParsableCommand {
     private struct Load: Service {
         var node: DqliteDatabase
         var run: RunState
-        var seed: UInt64
-        var clients: [(workload: any Workload, client: WorkloadClient)]
+        var clients: [Client]
 
         func run() async throws {
             while self.node.status == nil { await pause(.milliseconds(10)) }
             printLine("READY with \(self.clients.count) clients")
             await withGracefulShutdownHandler {
                 await withTaskGroup(of: Void.self) { group in
-                    for (workload, client) in self.clients {
-                        group.addTask { await client.run(workload, seed: self.seed, run: self.run) }
-                    }
+                    for client in self.clients { group.addTask { await client() } }
                 }
             } onGracefulShutdown: {
                 self.run.isOver = true

@@ -15,7 +15,7 @@ struct Torture: AsyncParsableCommand {
             crash, or fill the nodes. Some nodes are embedded in a program with clients of its own, which do not use \
             sockets. Nodes whose files are damaged must heal, and no other node may report damage.
             """,
-        subcommands: [NodeWithClients.self])
+        subcommands: [Counter.self, NodeWithClients.self])
 
     @Option(help: "The number of minutes with faults.") var minutes = 2.0
     @Option(help: "The seed for the load and the faults.") var seed: UInt64 = .random(in: 1...1_000_000)

@@ -26,8 +26,10 @@ actor TortureNode {
     private var seed: UInt64 = 0
     private var starts = 0
     /// The journals of the clients in this node's processes, one for each start with clients.
-    private var journals: [String] = []
+    private(set) var journals: [String] = []
     private var mayHaveClients = true
+    /// Whether every process has clients, which increment a counter.
+    private var runsCounter = false
     /// Whether the next process has clients, or `nil` if every second one has.
     private var nextHasClients: Bool?
     /// The programs that the node starts with.
@@ -69,7 +71,8 @@ actor TortureNode {
     var isRunning: Bool { self.process != nil }
 
     /// Sets the nodes that form a cluster, the start of the run, and its seed. Call this before the first start.
-    func form(with nodes: [TortureNode], _ began: ContinuousClock.Instant, seed: UInt64) {
+    func form(with nodes: [TortureNode], _ began: ContinuousClock.Instant, seed: UInt64, runsCounter: Bool = false) {
+        self.runsCounter = runsCounter
         self.members = nodes.map(\.proxy.port)
         self.began = began
         self.seed = seed
@@ -95,7 +98,8 @@ actor TortureNode {
     /// Starts a process, with clients at every second start.
     private func startProcess() throws -> ChildProcess {
         self.starts += 1
-        let hasClients = self.nextHasClients.take() ?? (self.number + self.starts).isMultiple(of: 2)
+        let hasClients =
+            self.nextHasClients.take() ?? (self.runsCounter || (self.number + self.starts).isMultiple(of: 2))
         defer { self.isRestored = false }
         guard self.mayHaveClients, hasClients, !self.isRestored else {
             let arguments = self.arguments(dataDirectory: self.dataDirectory) + (self.isRestored ? ["--restored"] : [])
@@ -105,7 +109,7 @@ actor TortureNode {
         let settings = NodeWithClients.Settings(
             node: self.number, start: self.starts, port: self.port, members: self.members,
             dataDirectory: self.dataDirectory, journal: journal, began: self.began, seed: self.seed,
-            logLevel: self.logLevel)
+            logLevel: self.logLevel, runsCounter: self.runsCounter)
         let json = String(decoding: try JSONEncoder().encode(settings), as: UTF8.self)
         let process = try ChildProcess(self.programs.torture, ["node-with-clients", json], output: self.log)
         self.journals.append(journal)

@@ -1,6 +1,7 @@
 import DqliteProtocol
 import Logging
 import NIOCore
+import Synchronization
 
 /// The receiver of a request's response.
 enum Reply: Sendable {
@@ -49,6 +50,7 @@ final class ConnectionHandler: ChannelInboundHandler {
     private var isFlushScheduled = false
     private var timer: Scheduled<Void>?
     private var timerDeadline: NIODeadline?
+    let appliedIndex = AppliedIndex()
 
     init(machine: some ConnectionStateMachine, logger: Logger) {
         self.machine = machine
@@ -95,6 +97,7 @@ final class ConnectionHandler: ChannelInboundHandler {
             self.inbound.writeBuffer(&bytes)
         }
         self.machine.received(&self.inbound, now: self.now, actions: &self.actions)
+        self.appliedIndex.value.store(self.machine.appliedIndex, ordering: .relaxed)
         self.perform()
     }
 
@@ -139,6 +142,11 @@ final class ConnectionHandler: ChannelInboundHandler {
 
     func consumed(_ id: UInt64, bytes: Int) {
         self.machine.consumed(id, bytes: bytes, actions: &self.actions)
+        self.perform()
+    }
+
+    func sendHeartbeat() {
+        self.machine.heartbeat(actions: &self.actions)
         self.perform()
     }
 

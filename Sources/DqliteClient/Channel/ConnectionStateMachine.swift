@@ -81,6 +81,8 @@ protocol ConnectionStateMachine {
     var wantsToRead: Bool { get }
     /// When to call ``deadlinePassed(now:actions:)`` next, or `nil` if there is no deadline.
     var nextDeadline: NIODeadline? { get }
+    /// The highest `applied_index` in a response.
+    var appliedIndex: UInt64 { get }
 
     /// Handles a new request.
     mutating func submit(_ request: OutgoingRequest, actions: inout [ConnectionAction])
@@ -90,12 +92,20 @@ protocol ConnectionStateMachine {
     mutating func cancel(_ id: UInt64, now: NIODeadline, actions: inout [ConnectionAction])
     /// Records that the program has read some bytes of a result.
     mutating func consumed(_ id: UInt64, bytes: Int, actions: inout [ConnectionAction])
+    /// Shows the node that the client is alive.
+    mutating func heartbeat(actions: inout [ConnectionAction])
     /// Consumes all complete frames from the front of `buffer`.
     mutating func received(_ buffer: inout ByteBuffer, now: NIODeadline, actions: inout [ConnectionAction])
     /// Fails requests whose deadline has passed.
     mutating func deadlinePassed(now: NIODeadline, actions: inout [ConnectionAction])
     /// Fails all requests with the given error, and closes the connection if it is still open.
     mutating func closed(_ error: DqliteError, actions: inout [ConnectionAction])
+}
+
+/// Only the protobuf encoding has these features.
+extension ConnectionStateMachine {
+    var appliedIndex: UInt64 { 0 }
+    mutating func heartbeat(actions _: inout [ConnectionAction]) {}
 }
 
 struct ConnectionLimits {

@@ -51,6 +51,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
     // This ID is always odd, because the program's requests have even IDs.
     private var nextControlID: UInt64 = 1
     private(set) var nextDeadline: NIODeadline?
+    private(set) var appliedIndex: UInt64 = 0
 
     init(limits: ConnectionLimits) {
         self.limits = limits
@@ -177,6 +178,10 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         self.control(.grant(GrantRequest(requestID: id, bytes: UInt64(bytes))), actions: &actions)
     }
 
+    mutating func heartbeat(actions: inout [ConnectionAction]) {
+        if self.closeReason == nil { self.control(.grant(GrantRequest()), actions: &actions) }
+    }
+
     private mutating func control(_ body: Request.Body, actions: inout [ConnectionAction]) {
         var buffer = ByteBuffer()
         buffer.writeEnvelope(Request(requestID: self.nextControlID, body: body))
@@ -199,6 +204,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         _ envelope: ResponseEnvelope, now: NIODeadline, actions: inout [ConnectionAction]
     ) throws(WireError) {
         let id = envelope.requestID
+        self.appliedIndex = max(self.appliedIndex, envelope.header.appliedIndex)
         guard var request = self.pending[id] else {
             self.closed(self.unexpected(envelope), actions: &actions)
             return

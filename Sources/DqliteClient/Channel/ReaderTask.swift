@@ -4,13 +4,17 @@ import Synchronization
 /// request would wait forever. The client records the task to detect this.
 final class ReaderTask: Sendable {
     private let task = Atomic(0)
+    private let isReleased = Atomic(false)
 
     /// Records the current task as the reader.
     func note() { self.task.store(Self.current ?? 0, ordering: .relaxed) }
 
+    /// Records that the result ends without its reader.
+    func release() { self.isReleased.store(true, ordering: .releasing) }
+
     /// Returns `true` if `other` identifies the task that was last recorded as the reader.
     func isTask(_ other: Int?) -> Bool {
-        guard let other else { return false }
+        guard let other, !self.isReleased.load(ordering: .acquiring) else { return false }
         return self.task.load(ordering: .relaxed) == other
     }
 

@@ -13,7 +13,14 @@ extension DqliteError {
         }
     }
 
-    /// Whether a transaction that failed with this error may succeed if it runs again.
+    /// Whether nothing was committed, and the call or the transaction may succeed if it runs again. For example, the
+    /// leader has failed, another transaction held the write lock, or the call has timed out before it could run.
+    public var canBeRetried: Bool {
+        self.outcome == .notCommitted
+            && (self.isTemporary || [.deadlineExceeded, .noLeader, .tooManyRequests].contains(self.code))
+    }
+
+    /// Whether a transaction that failed with this error may succeed if it runs again immediately.
     package var isTemporary: Bool {
         if self.code == .transactionEnded {
             return (self.underlyingError as? DqliteError)?.isTemporary ?? false
@@ -39,7 +46,7 @@ struct Attempts: Sendable {
     ///
     /// - Parameter isIdempotent: Whether it is safe to run the request twice.
     mutating func pause(after error: DqliteError, isIdempotent: Bool, now: NIODeadline) -> Duration? {
-        guard error.isAboutLeader, isIdempotent || error.outcome == .notCommitted else { return nil }
+        guard error.isAboutLeader || error.isBusy, isIdempotent || error.outcome == .notCommitted else { return nil }
         return self.pause(now: now)
     }
 
@@ -53,7 +60,7 @@ struct Attempts: Sendable {
         after error: DqliteError, hasBegun: Bool, retry: DqliteTransactionRetry, now: NIODeadline
     ) -> Duration? {
         let mayRepeat = retry == .ifNotCommitted && error.outcome == .notCommitted && error.isTemporary
-        return mayRepeat || !hasBegun && error.isAboutLeader ? self.pause(now: now) : nil
+        return mayRepeat || !hasBegun && (error.isAboutLeader || error.isBusy) ? self.pause(now: now) : nil
     }
 
     /// Returns how long to wait before the next attempt, or `nil` if the deadline is too close.

@@ -118,7 +118,11 @@ extension DqliteClient: Service {
             if isLost { return }
             let isBusy = leader.isBusy
             defer { wasBusy = isBusy }
-            guard isBusy, wasBusy, !Task.isCancelled else { continue }
+            if Task.isCancelled { return }
+            guard isBusy, wasBusy else {
+                leader.refreshAppliedIndex()
+                continue
+            }
             do throws(DqliteError) {
                 if try await leader.isLeading(timeout: self.configuration.livenessTimeout) { continue }
                 self.logger.debug("The node is no longer the leader", metadata: ["address": "\(leader.address)"])

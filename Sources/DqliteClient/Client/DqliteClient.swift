@@ -13,11 +13,9 @@ import Synchronization
 /// The client works only while ``run()`` runs, as a service or in a task group.
 /// ``withClient(configuration:eventLoopGroup:logger:_:)`` runs it for you.
 ///
-/// If a call fails because the leader is unavailable or has changed, the client retries the statement until the call
-/// times out, but only if the statement only reads data or was certainly not committed. A statement was certainly not
-/// committed if the node could not be reached, was not the leader, was shutting down, or lost leadership and reported
-/// that nothing changed. The client never retries a write whose outcome is unknown. Such a write fails with an error
-/// whose ``DqliteError/outcome-swift.property`` is `unknown`.
+/// Calls wait for their turn, and continue through changes of the leader, until they time out. If the response to a
+/// write is lost, the client asks the leader for it, and runs the write again only if it was certainly not committed.
+/// `docs/swift.md` lists the cases in which an error still has the ``DqliteError/outcome-swift.property`` `unknown`.
 public final class DqliteClient: DqliteQueryable {
     let configuration: DqliteClientConfiguration
     let dialer: Dialer
@@ -103,7 +101,7 @@ public final class DqliteClient: DqliteQueryable {
             return result
         }
         return try await self.attempt(query, options, file, line) {
-            (lease, deadline) async throws(DqliteError) in
+            (lease, options, deadline) async throws(DqliteError) in
             try await lease.connection.query(
                 query, options: options, in: nil, lease: lease, deadline: deadline, file: file, line: line)
         }
@@ -112,8 +110,12 @@ public final class DqliteClient: DqliteQueryable {
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        try await self.attempt(query, options, file, line) {
-            (lease, deadline) async throws(DqliteError) in
+        try await self.attempt(query, options, file, line, send: self.executing(query, file, line))
+    }
+
+    /// Returns a function that runs a statement without a session.
+    func executing(_ query: DqliteQuery, _ file: String, _ line: Int) -> Send<DqliteExecuteResult> {
+        { (lease, options, deadline) async throws(DqliteError) in
             var options = options
             options.timeout = .nanoseconds(max(1_000_000, (deadline - self.now).nanoseconds))
             return try await lease.connection.execute(query, options: options, in: nil, file: file, line: line)
@@ -136,19 +138,30 @@ public final class DqliteClient: DqliteQueryable {
     }
 
     private func attempt<Value>(
-        _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int,
-        _ body: (LeaderConnection.Lease, NIODeadline) async throws(DqliteError) -> Value
+        _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int, send: Send<Value>
     ) async throws(DqliteError) -> Value {
         do throws(DqliteError) {
-            var attempts = try self.begin(options)
             let isIdempotent = query.onlyReads
+            var attempts = try self.begin(options, onlyReads: isIdempotent)
             while true {
                 let leader = try await self.board.leader(until: attempts.deadline)
+                var options = options
                 do throws(DqliteError) {
-                    let lease = try await self.lease(leader)
-                    return try await body(lease, attempts.deadline)
+                    let lease = try await leader.lease(for: isIdempotent ? .read : .write, until: attempts.deadline)
+                    defer { lease.endTurn() }
+                    if !isIdempotent { options.write = lease.connection.makeWrite() }
+                    return try await send(lease, options, attempts.deadline)
                 } catch {
                     self.note(error, leader)
+                    if let write = options.write, error.isResolvable {
+                        // Asking ends the exactly-once session of this connection.
+                        self.board.forget(leader)
+                        if let value = try await self.resolve(write, after: error, options, &attempts, send: send) {
+                            return value
+                        }
+                        guard self.now < attempts.deadline else { throw error.with(outcome: .notCommitted) }
+                        continue
+                    }
                     guard let pause = attempts.pause(after: error, isIdempotent: isIdempotent, now: self.now) else {
                         throw isIdempotent ? error.with(outcome: .notCommitted) : error
                     }
@@ -158,20 +171,6 @@ public final class DqliteClient: DqliteQueryable {
         } catch {
             throw error.at(file: file, line: line, sql: query.sql)
         }
-    }
-
-    private func lease(_ leader: LeaderConnection) async throws(DqliteError) -> LeaderConnection.Lease {
-        do throws(DqliteError) {
-            return try await leader.lease()
-        } catch {
-            throw Self.whileConnecting(error)
-        }
-    }
-
-    /// Converts an error that occurred before the request was sent. A timeout becomes a connection failure.
-    private static func whileConnecting(_ error: DqliteError) -> DqliteError {
-        guard error.code == .deadlineExceeded else { return error.with(outcome: .notCommitted) }
-        return DqliteError(.connectFailed, message: error.message, underlyingError: error)
     }
 
     // MARK: Sessions
@@ -209,9 +208,8 @@ public final class DqliteClient: DqliteQueryable {
         while true {
             let leader = try await self.board.leader(until: attempts.deadline)
             do throws(DqliteError) {
-                return try await leader.openSession()
+                return try await leader.lease(for: .session, until: attempts.deadline)
             } catch {
-                let error = Self.whileConnecting(error)
                 self.note(error, leader)
                 guard let pause = attempts.pause(after: error, isIdempotent: true, now: self.now) else { throw error }
                 await self.board.eventLoop.wait(for: pause)
@@ -223,8 +221,8 @@ public final class DqliteClient: DqliteQueryable {
 
     var now: NIODeadline { self.board.eventLoop.now }
 
-    func begin(_ options: DqliteCallOptions) throws(DqliteError) -> Attempts {
-        try OpenTransaction.check(self)
+    func begin(_ options: DqliteCallOptions, onlyReads: Bool = false) throws(DqliteError) -> Attempts {
+        try OpenTransaction.check(self, onlyReads: onlyReads)
         if let problem = self.configuration.problem { throw DqliteError(.invalidConfiguration, message: problem) }
         let timeout = options.timeout ?? self.configuration.callTimeout
         return Attempts(until: self.now + TimeAmount(timeout), policy: self.configuration.retry)

@@ -18,18 +18,36 @@ final class LeaderConnection: Sendable {
         var links: [ObjectIdentifier: ConnectionLink] = [:]
     }
 
+    /// The purpose of a lease.
+    enum Use {
+        case read, write, session
+    }
+
     /// The use of a connection by one request or session. It ends when the lease is deallocated.
     final class Lease: Sendable {
         let leader: LeaderConnection
         let connection: DqliteConnection
+        private let turn: Mutex<Turns?>
 
-        init(leader: LeaderConnection, connection: DqliteConnection) {
+        init(leader: LeaderConnection, connection: DqliteConnection, turn: Turns?) {
             self.leader = leader
             self.connection = connection
+            self.turn = Mutex(turn)
         }
 
-        deinit { self.leader.release(self.connection) }
+        /// Lets the next call run. A result keeps only its lease, so that it holds up nothing while it is not read.
+        func endTurn() { self.turn.withLock { $0.take() }?.release() }
+
+        deinit {
+            self.endTurn()
+            self.leader.release(self.connection)
+        }
     }
+
+    /// The number of reads, and that of writes, that wait for their first response at the same time.
+    private static let maximumRequests = 64
+    /// The number of sessions that a node allows on a connection by default.
+    private static let maximumSessions = 256
 
     let address: DqliteAddress
     private let dialer: Dialer
@@ -37,6 +55,10 @@ final class LeaderConnection: Sendable {
     /// Session 0 with the protobuf encoding, or the first connection with the dqlite encoding.
     private let first: DqliteConnection
     private let state = Mutex(State())
+    private let reads: Turns
+    private let writes: Turns
+    /// The turns of sessions, or `nil` if they do not share a socket.
+    private let sessions: Turns?
 
     /// - Parameter link: The connection on which the leader was found. It is closed if this initializer throws.
     init(
@@ -45,6 +67,11 @@ final class LeaderConnection: Sendable {
         self.address = address
         self.database = database
         self.dialer = dialer
+        let requests = max(1, min(Self.maximumRequests, dialer.configuration.maximumQueuedRequests / 4))
+        self.reads = Turns(limit: requests, eventLoop: link.eventLoop)
+        self.writes = Turns(limit: requests, eventLoop: link.eventLoop)
+        let sharesSocket = link.encoding == .protobuf && !link.isLocal
+        self.sessions = sharesSocket ? Turns(limit: Self.maximumSessions, eventLoop: link.eventLoop) : nil
         self.first = try await DqliteConnection.open(
             on: link, address: address, database: database, configuration: dialer.configuration,
             eventLoopGroup: dialer.eventLoopGroup, logger: dialer.logger,
@@ -60,8 +87,23 @@ final class LeaderConnection: Sendable {
     /// Whether requests are in flight, or sessions are open.
     var isBusy: Bool { self.state.withLock { $0.users > 0 } }
 
-    /// Returns a connection for one request that needs no session.
-    func lease() async throws(DqliteError) -> Lease {
+    /// Waits for a turn, and returns a connection for one request, or a new session. The caller must close a session's
+    /// connection before releasing the lease.
+    func lease(for use: Use, until deadline: NIODeadline) async throws(DqliteError) -> Lease {
+        let turns = use == .session ? self.sessions : use == .read ? self.reads : self.writes
+        try await turns?.take(until: deadline)
+        do throws(DqliteError) {
+            let connection = try await use == .session ? self.openSession() : self.takeConnection()
+            return Lease(leader: self, connection: connection, turn: turns)
+        } catch {
+            turns?.release()
+            // The request was not sent. If the leader has not responded in time, look for another one.
+            guard error.code == .deadlineExceeded else { throw error.with(outcome: .notCommitted) }
+            throw DqliteError(.connectFailed, message: error.message, underlyingError: error)
+        }
+    }
+
+    private func takeConnection() async throws(DqliteError) -> DqliteConnection {
         let shared = self.first.link.encoding == .protobuf ? self.first : nil
         let (idle, isRetired) = self.state.withLock { state -> (DqliteConnection?, Bool) in
             if state.isRetired { return (nil, true) }
@@ -70,22 +112,21 @@ final class LeaderConnection: Sendable {
             return (connection, false)
         }
         if isRetired { throw Self.retired }
-        if let idle { return Lease(leader: self, connection: idle) }
+        if let idle { return idle }
         let connection = try await self.connect()
         self.state.withLock { $0.users += 1 }
-        return Lease(leader: self, connection: connection)
+        return connection
     }
 
     /// Runs a short read on the calling thread, or returns `nil` if it has to run as a request.
     func read(_ query: DqliteQuery) -> RowMemory? { self.first.link.read(query) }
 
-    /// Opens a new session. The caller must close its connection before releasing the lease.
-    func openSession() async throws(DqliteError) -> Lease {
+    private func openSession() async throws(DqliteError) -> DqliteConnection {
         if self.state.withLock({ $0.isRetired }) { throw Self.retired }
         let isShared = self.first.link.encoding == .protobuf
         let session = isShared ? try await self.first.openSession() : try await self.connect()
         self.state.withLock { $0.users += 1 }
-        return Lease(leader: self, connection: session)
+        return session
     }
 
     private func connect() async throws(DqliteError) -> DqliteConnection {
@@ -139,6 +180,7 @@ final class LeaderConnection: Sendable {
             return state.idle + (state.users == 0 && self.first.link.encoding == .protobuf ? [self.first] : [])
         }
         for connection in unused { connection.drop() }
+        for turns in [self.reads, self.writes, self.sessions] { turns?.close(Self.retired) }
     }
 
     /// Closes all connections and fails the requests in flight.
@@ -162,9 +204,15 @@ final class LeaderConnection: Sendable {
         return try await self.dialer.leader(on: link, to: self.address, timeout: timeout) == self.address
     }
 
+    /// Asks for a recent log index, without which the outcome of the next write could stay unknown.
+    func refreshAppliedIndex() {
+        guard self.first.opened.exactlyOnceSession != 0, !self.first.link.isLocal else { return }
+        self.first.requester.post(LeaderRequest())
+    }
+
     /// Returns the addresses of the cluster's members, according to the leader.
     func addresses(timeout: Duration) async throws(DqliteError) -> [DqliteAddress] {
-        let lease = try await self.lease()
+        let lease = Lease(leader: self, connection: try await self.takeConnection(), turn: nil)
         let members = try await lease.connection.members(options: .init(timeout: timeout))
         return members.compactMap { DqliteAddress($0.address) }
     }

@@ -10,6 +10,7 @@ import Synchronization
 final class ConnectionLink: Sendable {
     let encoding: WireEncoding
     private let transport: any LinkTransport
+    let heartbeats: Heartbeats
     /// The number of calls to a node in the same process.
     private let localCalls = Atomic<UInt64>(0)
     private let lastRequestID = Atomic<UInt64>(0)
@@ -24,6 +25,7 @@ final class ConnectionLink: Sendable {
 
     init(transport: any LinkTransport, encoding: WireEncoding) {
         self.transport = transport
+        self.heartbeats = Heartbeats(transport: transport)
         self.encoding = encoding
     }
 
@@ -35,6 +37,11 @@ final class ConnectionLink: Sendable {
 
     /// A future that completes when the connection closes.
     var closeFuture: EventLoopFuture<Void> { self.transport.closeFuture }
+
+    /// The index of a recent entry that the node has applied, or zero if none is known.
+    var appliedIndex: UInt64 { self.transport.appliedIndex }
+
+    var eventLoop: any EventLoop { self.transport.eventLoop }
 
     /// The event loop's time.
     var now: NIODeadline { self.transport.eventLoop.now }
@@ -95,8 +102,7 @@ extension ConnectionLink {
     /// Creates a link to a channel that has a ``ConnectionHandler``. Call this on the channel's event loop.
     convenience init(channel: any Channel, encoding: WireEncoding) throws {
         let handler = try channel.pipeline.syncOperations.handler(type: ConnectionHandler.self)
-        let bound = NIOLoopBound(handler, eventLoop: channel.eventLoop)
-        self.init(transport: ChannelTransport(channel: channel, handler: bound), encoding: encoding)
+        self.init(transport: ChannelTransport(channel: channel, handler: handler), encoding: encoding)
     }
 
     /// Connects to a node. If the task is canceled, closes the connection as soon as it is established.

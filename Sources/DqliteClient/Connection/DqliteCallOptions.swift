@@ -36,6 +36,10 @@ public struct DqliteCallOptions: Hashable, Sendable {
     /// How current the data of a read must be, or `nil` for the connection's setting. The dqlite encoding supports
     /// only `nil`. With other values, the call fails with ``DqliteError/Code-swift.struct/invalidQuery``.
     public var readConsistency: ReadConsistency?
+    /// The identity of the request if it is an exactly-once write.
+    var write: ExactlyOnceWrite?
+    /// Whether the request begins a transaction for which the client sends heartbeats.
+    var beginsTransaction = false
 
     public init(timeout: Duration? = nil, readConsistency: ReadConsistency? = nil) {
         self.timeout = timeout

@@ -53,6 +53,32 @@ extension DqliteConnection {
         _ = try await self.ask(TransferRequest(serverID: id ?? 0), options, file, line)
     }
 
+    /// Adds a node to the cluster as a spare, which receives no data. This node must be the leader.
+    public func addMember(
+        _ id: UInt64, at address: DqliteAddress, options: DqliteCallOptions = .defaults, file: String = #fileID,
+        line: Int = #line
+    ) async throws(DqliteError) {
+        _ = try await self.ask(AddRequest(serverID: id, address: address.description), options, file, line)
+    }
+
+    /// Changes the role of a member. This node must be the leader.
+    ///
+    /// A new voter first receives all data, so allow enough time for that.
+    public func assign(
+        _ role: DqliteRole, to id: UInt64, options: DqliteCallOptions = .defaults, file: String = #fileID,
+        line: Int = #line
+    ) async throws(DqliteError) {
+        let role: ServerRole = role == .voter ? .voter : role == .standby ? .standby : .spare
+        _ = try await self.ask(AssignRequest(serverID: id, role: role), options, file, line)
+    }
+
+    /// Removes a member from the cluster, even if it is not running. This node must be the leader.
+    public func removeMember(
+        _ id: UInt64, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) {
+        _ = try await self.ask(RemoveRequest(serverID: id), options, file, line)
+    }
+
     /// Lets the cluster use the newest formats that the leader supports. Afterwards, no node can be rolled back to an
     /// older program. This requires the protobuf encoding and a connection to the leader. See `docs/upgrading.md`.
     ///

@@ -24,7 +24,9 @@ import Synchronization
 public final class DqliteConnection: DqliteQueryable {
     let link: ConnectionLink
     let sessionID: UInt64
-    let databaseID: UInt32
+    /// The node's response to opening the database.
+    let opened: DatabaseResponse
+    var databaseID: UInt32 { self.opened.databaseID }
     package let address: DqliteAddress
     let database: String
     let configuration: DqliteConnectionConfiguration
@@ -34,12 +36,12 @@ public final class DqliteConnection: DqliteQueryable {
     private let isClosed = Atomic(false)
 
     init(
-        link: ConnectionLink, sessionID: UInt64, databaseID: UInt32, address: DqliteAddress, database: String,
+        link: ConnectionLink, sessionID: UInt64, opened: DatabaseResponse, address: DqliteAddress, database: String,
         configuration: DqliteConnectionConfiguration, eventLoopGroup: any EventLoopGroup, logger: Logger
     ) {
         self.link = link
         self.sessionID = sessionID
-        self.databaseID = databaseID
+        self.opened = opened
         self.address = address
         self.database = database
         self.configuration = configuration
@@ -91,7 +93,7 @@ public final class DqliteConnection: DqliteQueryable {
             let link = try await ConnectionLink.connect(
                 to: address, configuration: configuration, eventLoopGroup: eventLoopGroup, logger: logger)
             return DqliteConnection(
-                link: link, sessionID: link.makeSession(), databaseID: 0, address: address, database: "",
+                link: link, sessionID: link.makeSession(), opened: DatabaseResponse(), address: address, database: "",
                 configuration: configuration, eventLoopGroup: eventLoopGroup, logger: logger)
         } catch {
             throw error.at(file: file, line: line)
@@ -113,7 +115,7 @@ public final class DqliteConnection: DqliteQueryable {
         do throws(DqliteError) {
             let response = try await requester.call(OpenRequest(name: database), deadline: deadline)
             return DqliteConnection(
-                link: link, sessionID: sessionID, databaseID: response.databaseID, address: address,
+                link: link, sessionID: sessionID, opened: response, address: address,
                 database: database, configuration: configuration, eventLoopGroup: eventLoopGroup, logger: logger)
         } catch {
             guard link.endSession() else {
@@ -334,7 +336,7 @@ public final class DqliteConnection: DqliteQueryable {
     func requester(inTransaction: Bool) -> Requester {
         Requester(
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
-            inTransaction: inTransaction)
+            inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0)
     }
 
     func checkOpen() throws(DqliteError) {

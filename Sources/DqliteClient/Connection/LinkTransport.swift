@@ -1,4 +1,5 @@
 import NIOCore
+import Synchronization
 
 /// Carries the requests of a ``ConnectionLink`` to a node.
 protocol LinkTransport: Sendable {
@@ -8,20 +9,32 @@ protocol LinkTransport: Sendable {
     var isLocal: Bool { get }
     var isActive: Bool { get }
     var closeFuture: EventLoopFuture<Void> { get }
+    /// The index of a recent entry that the node has applied, or zero if none is known.
+    var appliedIndex: UInt64 { get }
 
     /// Runs a short read on the calling thread, or returns `nil` if it has to be submitted as a request.
     func read(_ query: DqliteQuery) -> RowMemory?
     func submit(_ request: OutgoingRequest, reply: Reply)
     func cancel(_ id: UInt64)
     func consumed(_ id: UInt64, bytes: Int)
+    func sendHeartbeat()
     func close(_ error: DqliteError)
 }
 
 /// Carries requests over a channel. It runs the channel's handler on the event loop.
 struct ChannelTransport: LinkTransport {
-    let channel: any Channel
-    let handler: NIOLoopBound<ConnectionHandler>
+    private let channel: any Channel
+    private let handler: NIOLoopBound<ConnectionHandler>
+    private let index: AppliedIndex
 
+    /// Call this on the channel's event loop.
+    init(channel: any Channel, handler: ConnectionHandler) {
+        self.channel = channel
+        self.handler = NIOLoopBound(handler, eventLoop: channel.eventLoop)
+        self.index = handler.appliedIndex
+    }
+
+    var appliedIndex: UInt64 { self.index.value.load(ordering: .relaxed) }
     var eventLoop: any EventLoop { self.channel.eventLoop }
     var isLocal: Bool { false }
     var isActive: Bool { self.channel.isActive }
@@ -31,6 +44,7 @@ struct ChannelTransport: LinkTransport {
     func submit(_ request: OutgoingRequest, reply: Reply) { self.onLoop { $0.submit(request, reply: reply) } }
     func cancel(_ id: UInt64) { self.onLoop { $0.cancel(id) } }
     func consumed(_ id: UInt64, bytes: Int) { self.onLoop { $0.consumed(id, bytes: bytes) } }
+    func sendHeartbeat() { self.onLoop { $0.sendHeartbeat() } }
     func close(_ error: DqliteError) { self.onLoop { $0.closed(error) } }
 
     private func onLoop(_ body: @escaping @Sendable (ConnectionHandler) -> Void) {
@@ -38,4 +52,9 @@ struct ChannelTransport: LinkTransport {
         // Use the event loop's queue even on the event loop, so that the calls of a task run in order.
         self.channel.eventLoop.execute { body(handler.value) }
     }
+}
+
+/// The highest `applied_index` that a connection has received.
+final class AppliedIndex: Sendable {
+    let value = Atomic<UInt64>(0)
 }

@@ -12,6 +12,8 @@ struct Requester: Sendable {
     let sessionID: UInt64
     /// Whether the requests belong to an open transaction.
     var inTransaction = false
+    /// Whether the client sends heartbeats during transactions.
+    var sendsHeartbeats = false
 
     /// Sends a request that has a single response.
     ///
@@ -68,7 +70,7 @@ struct Requester: Sendable {
         var request = OutgoingRequest(
             id: id,
             bytes: try self.encode(
-                message, id: id, revision: revision, timeout: timeout, window: 0, consistency: options.readConsistency),
+                message, id: id, revision: revision, timeout: timeout, window: 0, options: options),
             responseKind: Message.Response.kind, canBeInterrupted: Message.canBeInterrupted,
             mayWrite: Message.mayWrite, deadline: deadline ?? timeout.map { self.link.now + TimeAmount($0) },
             sessionID: self.orderedSessionID(of: message), sql: sql, isInTransaction: self.inTransaction,
@@ -91,7 +93,7 @@ struct Requester: Sendable {
         // These messages contain only numbers, so encoding them cannot fail.
         guard
             let bytes = try? self.encode(
-                message, id: id, revision: message.lowestRevision, timeout: timeout, window: 0, consistency: nil)
+                message, id: id, revision: message.lowestRevision, timeout: timeout, window: 0, options: .defaults)
         else { return }
         let request = OutgoingRequest(
             id: id, bytes: bytes, responseKind: Message.Response.kind, canBeInterrupted: false, mayWrite: false,
@@ -170,7 +172,7 @@ struct Requester: Sendable {
             // not respond, not for programs that read slowly, so the envelope contains only the timeout of the call.
             bytes: try self.encode(
                 message, id: id, revision: message.lowestRevision, timeout: options.timeout,
-                window: self.configuration.resultWindow, consistency: options.readConsistency),
+                window: self.configuration.resultWindow, options: options),
             responseKind: .rows, canBeInterrupted: Message.canBeInterrupted, mayWrite: Message.mayWrite,
             deadline: deadline ?? timeout.map { self.link.now + TimeAmount($0) }, sessionID: self.sessionID,
             isInTransaction: self.inTransaction, task: ReaderTask.current, reader: reader)
@@ -179,6 +181,7 @@ struct Requester: Sendable {
         let rows = RowIterator(
             stream: stream, encoding: self.link.encoding, window: self.configuration.resultWindow)
         rows.origin = origin
+        origin.transaction?.opened(stream)
         self.link.submit(request, reply: .rows(stream))
         try await rows.begin()
         await self.link.yieldIfNeeded()
@@ -188,8 +191,9 @@ struct Requester: Sendable {
 
     private func encode<Message: RequestMessage>(
         _ message: Message, id: UInt64, revision: UInt8, timeout: Duration?, window: Int,
-        consistency: DqliteCallOptions.ReadConsistency?
+        options: DqliteCallOptions
     ) throws(DqliteError) -> ByteBuffer {
+        let consistency = options.readConsistency
         var buffer = ByteBuffer()
         switch self.link.encoding {
         case .dqlite:
@@ -205,6 +209,8 @@ struct Requester: Sendable {
             var request = Request(
                 requestID: id, sessionID: self.sessionID, timeoutMilliseconds: timeout.map(Self.milliseconds) ?? 0,
                 window: UInt64(window), inTransaction: self.inTransaction, body: message.body)
+            options.write?.mark(&request)
+            request.sendsHeartbeats = self.sendsHeartbeats && (self.inTransaction || options.beginsTransaction)
             switch (consistency ?? self.configuration.readConsistency)?.base {
             case nil: break
             case .linearizable: request.readConsistency = .linearizable

@@ -3,6 +3,9 @@ package import NIOCore
 
 /// A node in the same process, which runs requests without a socket.
 package protocol LocalNode: Sendable {
+    /// The index of the last entry that the node has applied.
+    var appliedIndex: UInt64 { get }
+
     /// Returns a new session of a database, or the reason why the node cannot open one.
     ///
     /// - Parameter needsLeader: Whether to reject the call if the node is not the leader.
@@ -15,6 +18,8 @@ package protocol LocalNode: Sendable {
 
 /// A session of a ``LocalNode``. It runs one request at a time.
 package protocol LocalSession: AnyObject, Sendable {
+    /// Returns the response to the request that has opened the session.
+    func opened() -> DatabaseResponse
     /// Runs a short read on the calling thread, independently of the session's other requests. Returns `nil` if the
     /// read has to run with ``run(_:for:)`` instead.
     func read(_ query: DqliteQuery, sizeLimit: Int) -> RowMemory?

@@ -119,6 +119,8 @@ final class LocalQueue: LocalReceiver {
 
     // MARK: From the client
 
+    func opened() -> DatabaseResponse { self.session.opened() }
+
     func read(_ query: DqliteQuery, sizeLimit: Int) -> RowMemory? {
         self.session.read(query, sizeLimit: sizeLimit)
     }

@@ -7,7 +7,7 @@ import Synchronization
 /// Passes the requests of a link to a node in the same process.
 ///
 /// A short read can complete before ``submit(_:reply:)`` returns. The requests of a session run in order. Requests
-/// without a session run on a few shared sessions.
+/// without a session share sessions: each uses an idle one, or opens another.
 final class LocalTransport: LinkTransport {
     private struct State {
         var sessions: [UInt64: LocalQueue] = [:]
@@ -20,10 +20,6 @@ final class LocalTransport: LinkTransport {
         var idle: [LocalQueue] = []
         var closeReason: DqliteError?
     }
-
-    /// The largest number of requests without a session that run at the same time. Writes that run at the same time
-    /// share a sync of the disk.
-    private static let maximumStateless = 32
 
     let eventLoop: any EventLoop
     private let node: any LocalNode
@@ -43,6 +39,11 @@ final class LocalTransport: LinkTransport {
     var isLocal: Bool { true }
     var isActive: Bool { self.state.withLock { $0.closeReason == nil } }
     var closeFuture: EventLoopFuture<Void> { self.closePromise.futureResult }
+
+    var appliedIndex: UInt64 { self.node.appliedIndex }
+
+    /// The node freezes together with this client, so it needs no heartbeats.
+    func sendHeartbeat() {}
 
     // MARK: Requests
 
@@ -101,7 +102,7 @@ final class LocalTransport: LinkTransport {
                     return true
                 }
                 if !isOpen { queue.close(DqliteError(.connectionClosed)) {} }
-                job.end(with: .database(DatabaseResponse()))
+                job.end(with: .database(queue.opened()))
             }
         } catch {
             job.reply.fail(.protocolViolation("\(error)", underlying: error))
@@ -131,7 +132,9 @@ final class LocalTransport: LinkTransport {
         let choice = self.state.withLock { state -> Choice in
             if session != 0 { return state.sessions[session].map { .use($0) } ?? .fail }
             if let idle = state.idle.popLast() { return .use(idle) }
-            guard state.stateless.count + state.opening < Self.maximumStateless, let database = state.database else {
+            guard state.stateless.count + state.opening < self.limits.maximumQueuedRequests,
+                let database = state.database
+            else {
                 // All sessions are busy, so wait for one of them.
                 return state.stateless.randomElement().map { .use($0) } ?? .fail
             }

@@ -6,8 +6,9 @@
 /// You can iterate over the sequence only once. If you leave the loop early, or the task is canceled, the client asks
 /// the node to stop the query.
 ///
-/// > Note: A session runs its next request only after the whole result has arrived. To run other statements while you
-/// loop over a large result, use another connection or session, or ``collect()`` the rows first.
+/// > Note: A session runs its next request only after the whole result has arrived. A transaction therefore keeps up to
+/// 64 MiB of unread rows in memory when you run its next statement. On a connection without a transaction, use another
+/// session, or ``collect()`` the rows first.
 public struct DqliteRowSequence: AsyncSequence, Sendable {
     public typealias Element = DqliteRow
     public typealias Failure = DqliteError
@@ -59,7 +60,10 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         /// Returns the next row if it has arrived.
         @usableFromInline
         mutating func nextHere() throws(DqliteError) -> DqliteRow? {
-            if let stream = self.stream { try stream.nextHere() } else { self.local?.next() }
+            if let stream = self.stream { return try stream.nextHere() }
+            if self.local != nil { return self.local?.next() }
+            throw DqliteError(
+                .rowsAlreadyRead, message: "the rows of a result can be read only once; keep the array from collect()")
         }
 
         /// Waits for the next row. Returns `nil` at the end.
@@ -89,7 +93,7 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         }
     }
 
-    /// Returns the iterator. Call this only once.
+    /// Returns the iterator. A second one throws ``DqliteError/Code-swift.struct/rowsAlreadyRead``.
     public func makeAsyncIterator() -> AsyncIterator {
         switch self.source {
         case .stream(let source): AsyncIterator(stream: source.makeIterator())
@@ -189,7 +193,7 @@ public struct DqliteDecodedRowSequence<Element>: AsyncSequence, Sendable {
         }
     }
 
-    /// Returns the iterator. Call this only once.
+    /// Returns the iterator. A second one throws ``DqliteError/Code-swift.struct/rowsAlreadyRead``.
     @inlinable
     public func makeAsyncIterator() -> AsyncIterator {
         AsyncIterator(rows: self.rows.makeAsyncIterator(), decode: self.decode)

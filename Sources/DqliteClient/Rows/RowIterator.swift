@@ -9,14 +9,14 @@ final class RowSource: Sendable {
 
     init(_ iterator: sending RowIterator) { self.iterator = Mutex(iterator) }
 
-    func makeIterator() -> sending RowIterator {
+    /// Returns the iterator, or `nil` if it was taken before.
+    func makeIterator() -> sending RowIterator? {
         let iterator = self.iterator.withLock { iterator -> sending RowIterator? in
             let taken = iterator
             iterator = nil
             return taken
         }
-        guard let iterator else { preconditionFailure("the rows of a result can be read only once") }
-        iterator.noteReader()
+        iterator?.noteReader()
         return iterator
     }
 }

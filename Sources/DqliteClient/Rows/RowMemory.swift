@@ -71,13 +71,12 @@ package struct RowMemory: @unchecked Sendable {
         return part.getSlice(at: part.readerIndex + range.lowerBound, length: range.count)!
     }
 
-    /// Returns the iterator of a complete result. Fails if another one was created before, like ``RowSource``.
-    func makeIterator() -> Iterator {
+    /// Returns the iterator of a complete result, or `nil` if another one was created before, like ``RowSource``.
+    func makeIterator() -> Iterator? {
         self.buffer.withUnsafeMutablePointerToHeader { header in
-            precondition(!header.pointee.hasIterator, "the rows of a result can be read only once")
-            header.pointee.hasIterator = true
+            defer { header.pointee.hasIterator = true }
+            return header.pointee.hasIterator ? nil : Iterator(memory: self)
         }
-        return Iterator(memory: self)
     }
 
     /// Returns the rows of a complete result, which a `CellRowsWriter` has written.

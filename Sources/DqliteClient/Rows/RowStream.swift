@@ -3,7 +3,7 @@ import Synchronization
 
 /// Passes the parts of a result from the event loop to the task that reads them.
 ///
-/// The connection's state machine limits the number of bytes that this object buffers.
+/// The window of the connection limits the number of bytes that this object keeps, unless ``buffer()`` was called.
 final class RowStream: Sendable {
     typealias Outcome = Result<[ResultPart], DqliteError>
 
@@ -16,7 +16,24 @@ final class RowStream: Sendable {
         var isSent = false
         /// Whether the program no longer reads the result.
         var isAbandoned = false
+        /// The number of received bytes that the program has not read.
+        var unread = 0
+        /// The number of bytes that the connection counts as read, although they are not.
+        var advance = 0
+        /// Whether more than the window may be unread.
+        var isBuffering = false
+
+        /// Returns the number of bytes to report as read, so that the node sends more.
+        mutating func takeAdvance() -> Int {
+            guard self.isBuffering, self.end == nil else { return 0 }
+            let bytes = max(0, min(self.unread, RowStream.maximumBuffer) - self.advance)
+            self.advance += bytes
+            return bytes
+        }
     }
+
+    /// The number of unread bytes at which a buffered result pauses.
+    static let maximumBuffer = 64 << 20
 
     let id: UInt64
     /// The task that reads the result.
@@ -49,16 +66,14 @@ final class RowStream: Sendable {
 
     /// Delivers a part of the result.
     func append(_ part: ResultPart, isLast: Bool) {
-        let waiter = self.state.withLock { state -> CheckedContinuation<Outcome, Never>? in
-            guard !state.isAbandoned else { return nil }
+        let (waiter, advance) = self.state.withLock { state -> (CheckedContinuation<Outcome, Never>?, Int) in
+            guard !state.isAbandoned else { return (nil, 0) }
             if isLast { state.end = .success(()) }
-            guard let waiter = state.waiter else {
-                state.parts.append(part)
-                return nil
-            }
-            state.waiter = nil
-            return waiter
+            if state.waiter == nil { state.parts.append(part) }
+            state.unread += part.wireSize
+            return (state.waiter.take(), state.takeAdvance())
         }
+        if advance > 0 { self.link.consumed(self.id, bytes: advance) }
         waiter?.resume(returning: .success([part]))
     }
 
@@ -106,7 +121,28 @@ final class RowStream: Sendable {
     }
 
     /// Reports that the program has read `bytes` of the result.
-    func consumed(_ bytes: Int) { self.link.consumed(self.id, bytes: bytes) }
+    func consumed(_ bytes: Int) {
+        let unreported = self.state.withLock { state in
+            let reported = min(bytes, state.advance)
+            state.unread -= bytes
+            state.advance -= reported
+            return bytes - reported + state.takeAdvance()
+        }
+        if unreported > 0 { self.link.consumed(self.id, bytes: unreported) }
+    }
+
+    /// Whether more parts may arrive.
+    var isRunning: Bool { self.state.withLock { $0.end == nil && !$0.isAbandoned } }
+
+    /// Receives the result even if the program does not read it, up to ``maximumBuffer``.
+    func buffer() {
+        self.reader.release()
+        let advance = self.state.withLock { state in
+            state.isBuffering = true
+            return state.takeAdvance()
+        }
+        if advance > 0 { self.link.consumed(self.id, bytes: advance) }
+    }
 
     /// Discards the rest of the result, and cancels the request if it is still running. Returns `true` if it was
     /// running.

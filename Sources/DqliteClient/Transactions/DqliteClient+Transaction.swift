@@ -18,7 +18,7 @@ extension DqliteClient {
     /// The closure can run more than once, so make sure that everything it does outside of the transaction can be
     /// repeated. The client does not run it again after the call's timeout, if the outcome is unknown, or if the
     /// closure threw an error of its own. Regardless of `retry`, the client retries connecting and BEGIN if the leader
-    /// fails.
+    /// fails, and asks for the outcome of a COMMIT whose response is lost.
     ///
     /// - Parameters:
     ///   - mode: How the transaction begins.
@@ -41,28 +41,50 @@ extension DqliteClient {
             }
             defer { withExtendedLifetime(session) {} }
             var state: TransactionState?
+            var result: Value?
+            var commit = options
+            commit.write = session.connection.makeWrite()
             do {
                 let value = try await session.connection.withTransaction(
-                    mode, retry: .never, options: options, file: file, line: line
+                    mode, retry: .never, options: commit, file: file, line: line
                 ) { transaction in
                     state = transaction.state
                     let open = OpenTransaction.current + [OpenTransaction(client: self, state: transaction.state)]
-                    return try await OpenTransaction.$current.withValue(open) { try await body(transaction) }
+                    let value = try await OpenTransaction.$current.withValue(open) { try await body(transaction) }
+                    result = value
+                    commit.write?.floor = transaction.connection.link.appliedIndex
+                    return value
                 }
                 await session.connection.close()
                 return value
             } catch {
-                var reason = error as? DqliteError
                 // Ignore errors of other databases that the closure uses.
-                if let state, reason?.transactionID != state.id { reason = nil }
-                if let reason { self.noteLeadership(reason, session.leader) }
+                guard var reason = error as? DqliteError, state == nil || reason.transactionID == state?.id else {
+                    await session.connection.close()
+                    throw error
+                }
+                self.noteLeadership(reason, session.leader)
                 await session.connection.close()
-                guard let reason,
-                    let pause = attempts.pause(after: reason, hasBegun: state != nil, retry: retry, now: self.now)
-                else { throw error }
+                if let result, let write = commit.write, reason.isResolvable, state?.isInDoubt == false {
+                    session.endTurn()
+                    if try await self.isCommitted(write, after: reason, options, file, line) { return result }
+                    reason = reason.with(outcome: .notCommitted)
+                }
+                guard let pause = attempts.pause(after: reason, hasBegun: state != nil, retry: retry, now: self.now)
+                else { throw reason }
                 await self.board.eventLoop.wait(for: pause)
             }
         }
+    }
+
+    /// Returns whether a COMMIT whose response was lost has succeeded. Throws `loss` if the client cannot learn this.
+    private func isCommitted(
+        _ write: ExactlyOnceWrite, after loss: DqliteError, _ options: DqliteCallOptions, _ file: String, _ line: Int
+    ) async throws(DqliteError) -> Bool {
+        // The closure may have used up the time of the call.
+        var attempts = try self.begin(options)
+        let send = self.executing("COMMIT", file, line)
+        return try await self.resolve(write, after: loss, options, &attempts, send: send) != nil
     }
 }
 
@@ -72,6 +94,8 @@ struct OpenTransaction: Sendable {
 
     private let client: ObjectIdentifier
     private let state: TransactionState
+    /// The task that runs the closure. Tasks that it starts inherit this value.
+    private let task = ReaderTask.current
 
     init(client: DqliteClient, state: TransactionState) {
         self.client = ObjectIdentifier(client)
@@ -79,11 +103,13 @@ struct OpenTransaction: Sendable {
     }
 
     /// Throws if the current task runs in the closure of an open transaction of `client`. A call on the client itself
-    /// would wait for the transaction to end.
-    static func check(_ client: DqliteClient) throws(DqliteError) {
-        guard self.current.contains(where: { $0.client == ObjectIdentifier(client) && !$0.state.hasFinished }) else {
-            return
+    /// would wait for the transaction to end, or miss its changes. Other tasks may read.
+    static func check(_ client: DqliteClient, onlyReads: Bool) throws(DqliteError) {
+        let isInside = self.current.contains { open in
+            open.client == ObjectIdentifier(client) && !open.state.hasFinished
+                && (!onlyReads || open.task == ReaderTask.current)
         }
+        guard isInside else { return }
         throw DqliteError(
             .transactionInProgress,
             message: "the closure of a transaction uses the client itself, which would wait for the transaction; use "

@@ -1,5 +1,6 @@
 import DqliteProtocol
 import Logging
+import NIOCore
 
 extension DqliteConnection {
     /// Runs `body` in a transaction. Commits the transaction if `body` returns, and rolls it back if `body` throws or
@@ -36,7 +37,12 @@ extension DqliteConnection {
                     + "or openSession()", file: file, line: line)
         }
         defer { self.transactionSlot.free() }
+        let interval = Int64(min(self.opened.heartbeatIntervalMilliseconds, 60_000))
+        if interval > 0 { self.link.heartbeats.begin(every: .milliseconds(max(10, interval))) }
+        defer { if interval > 0 { self.link.heartbeats.end() } }
         do throws(DqliteError) {
+            var options = options
+            (options.write, options.beginsTransaction) = (nil, true)
             _ = try await self.send(DqliteQuery(unsafeSQL: mode.rawValue), options: options, file: file, line: line)
         } catch {
             // The node may have run BEGIN even though no response arrived.
@@ -51,6 +57,7 @@ extension DqliteConnection {
             if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(state) }
         } catch {
             let cause = self.finish(state)
+            state.cancelResults()
             let wasOpen = await self.rollBack(file: file, line: line)
             // If the transaction ended unnoticed, later statements may have been committed separately. The protobuf
             // encoding prevents this.
@@ -63,10 +70,12 @@ extension DqliteConnection {
                     .transactionEnded, outcome: state.isInDoubt ? .unknown : .notCommitted,
                     message: "the transaction ended when one of its statements failed", underlyingError: cause)
             }
+            state.bufferResults()
             _ = try await self.send(
                 "COMMIT", options: options, inTransaction: true, ignoringCancellation: true, file: file, line: line)
         } catch {
             // After some errors, SQLite keeps the transaction open.
+            state.cancelResults()
             await self.rollBack(file: file, line: line)
             throw self.commitError(error, state).at(file: file, line: line).within(state)
         }

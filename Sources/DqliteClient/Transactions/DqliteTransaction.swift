@@ -65,6 +65,7 @@ public struct DqliteTransaction: DqliteQueryable {
         let query = DqliteQuery(unsafeSQL: "ROLLBACK TO \(name); RELEASE \(name)")
         do throws(DqliteError) {
             try self.state.check()
+            self.state.bufferResults()
             _ = try await self.connection.send(
                 query, options: options, inTransaction: true, ignoringCancellation: true, file: file, line: line)
         } catch {

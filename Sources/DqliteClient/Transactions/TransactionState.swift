@@ -15,6 +15,8 @@ final class TransactionState: Sendable {
         var isInDoubt = false
         /// The number of savepoints that nested transactions have created.
         var savepoints = 0
+        /// The results that may not have arrived completely.
+        var results: [RowStream] = []
     }
 
     private static let lastID = Atomic<UInt64>(0)
@@ -58,6 +60,26 @@ final class TransactionState: Sendable {
             return nil
         }
         if let rejection { throw rejection.within(self) }
+        self.bufferResults()
+    }
+
+    /// Records the result of a query that is about to be sent.
+    func opened(_ result: RowStream) {
+        self.bufferResults()
+        self.state.withLock { $0.results.append(result) }
+    }
+
+    /// Receives the rest of all open results into memory, because the next statement cannot run before they end.
+    func bufferResults() { for result in self.openResults() { result.buffer() } }
+
+    /// Stops all open results, so that ROLLBACK need not wait for them.
+    func cancelResults() { for result in self.openResults() { result.cancel() } }
+
+    private func openResults() -> [RowStream] {
+        self.state.withLock { state in
+            state.results.removeAll { !$0.isRunning }
+            return state.results
+        }
     }
 
     /// Runs a statement in the transaction. If the statement fails, checks whether this ended the transaction.

@@ -16,7 +16,7 @@ extension Database {
         let (generation, hasOverlay, wantsRebuild, isBusy, holdsWriters) = self.state.withLock {
             (
                 $0.generation, $0.hasOverlay, $0.checkpoint.wantsRebuild, $0.inFlight > 0 || $0.held != nil,
-                $0.checkpoint.holdsWriters || $0.isPaused
+                $0.checkpoint.holdsWriters || $0.isPaused || ($0.writes.isFull && $0.hasOverlay)
             )
         }
         if hasOverlay, !self.pager.hasOverlay {
@@ -49,7 +49,7 @@ extension Database {
     private func nextBatch() -> Cut? {
         self.state.withLock { state in
             guard state.hasOverlay, let term = state.term, state.inFlight < self.parts.configuration.batchesInFlight,
-                let batch = state.held.take() ?? self.pager.cut()
+                let batch = state.held.take() ?? self.pager.cut(with: &state.writes)
             else { return nil }
             let previous = state.proposedSequence
             state.inFlight += 1
@@ -120,9 +120,11 @@ extension Database {
                 return self.parts.events(.failed(EngineError(code: UInt64(code.value), message: text)))
             }
             self.noteExistence()
-            let digest = self.pager.digest
+            let (receipts, digest) = (batch.receipts, self.pager.digest)
+            if receipts.count > 0 { self.parts.receipts.add(receipts.bytes, of: DatabaseKey(self.name), at: index) }
             let (waiters, alarm) = self.state.withLock { state in
                 state.inFlight -= 1
+                state.writes.applied(receipts.count)
                 let alarm = state.applied(
                     index, digest: digest, now: self.parts.clock.now,
                     idleLimit: self.parts.configuration.checkpointIdleLimit)

@@ -18,6 +18,8 @@ struct EngineParts: Sendable {
     let temporaryFiles: TemporaryFiles
     let sessionMemory: SessionMemory
     let damaged: DamagedDatabases
+    let receipts: ReceiptStore
+    let writeSessions = Monitor(WriteSessions())
     let events: @Sendable (EngineEvent) -> Void
 }
 
@@ -69,6 +71,7 @@ final class Database: AlarmTarget {
         /// The sequence number of the newest transaction that was applied.
         var appliedSequence: UInt64 = 0
         var gates = Gates()
+        var writes = UnsettledWrites()
         /// The index of the newest entry that is applied, or that the file contained when it was opened.
         var appliedIndex = LogIndex.zero
         /// The index of the newest entry that was applied since the database was opened. All entries before it in the
@@ -248,13 +251,15 @@ final class Database: AlarmTarget {
         }
     }
 
-    /// Stops admitting transactions, and rolls back open ones.
-    func pause() {
-        let sessions = self.state.withLock { state in
-            state.isPaused = true
-            return state.writers
-        }
-        for session in sessions {
+    /// Stops admitting transactions. Open ones continue.
+    func pause() { self.state.withLock { $0.isPaused = true } }
+
+    /// Whether a transaction is open, or has to end.
+    var hasOpenTransaction: Bool { self.state.withLock { $0.writers }.contains { $0.cannotWait } }
+
+    /// Rolls back open transactions because of a leadership transfer.
+    func abortTransactions() {
+        for session in self.state.withLock({ $0.writers }) {
             session.abortTransaction(because: .overlayLost(.leadershipLost), includingAutocommit: false)
         }
         self.lane.wake()
@@ -297,6 +302,7 @@ final class Database: AlarmTarget {
             return .success(
                 self.state.withLock { state in
                     state.hasOverlay = true
+                    state.writes.discard()
                     state.proposedSequence = captured
                     state.appliedSequence = captured
                     state.generation += 1

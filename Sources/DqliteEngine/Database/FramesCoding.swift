@@ -4,7 +4,8 @@ package import DqliteRaft
 internal import DqliteWire
 
 extension FramesCommand {
-    /// Encodes a batch as a command. The page images are copied only once, directly from the pager.
+    /// Encodes a batch as a command, inside a `WritesCommand` if it has receipts. The page images are copied only once,
+    /// directly from the pager.
     static func bytes(of batch: Batch, in database: String) throws(WireEncodingError) -> [UInt8] {
         let count = batch.pageCount
         var numbers: [UInt64] = []
@@ -13,10 +14,12 @@ extension FramesCommand {
         let head = FramesCommand(
             name: database, isCommit: true, pageCount: UInt32(count), pageSize: UInt32(RP_PAGE_SIZE),
             pageNumbers: numbers)
-        let headSize = try head.dqliteEncodedSize(revision: 0)
+        let outer = batch.receipts.count > 0 ? WritesCommand(receipts: batch.receipts.bytes) : nil
+        let headSize = try head.dqliteEncodedSize(revision: 0) + (outer?.dqliteEncodedSize(revision: 0) ?? 0)
         let size = headSize + count * Int(RP_PAGE_SIZE)
         return [UInt8](unsafeUninitializedCapacity: size) { memory, written in
             var writer = WordWriter(UnsafeMutableRawBufferPointer(memory))
+            outer?.encodeDqlite(into: &writer, revision: 0)
             head.encodeDqlite(into: &writer, revision: 0)
             for position in 0..<count {
                 writer.bytes(UnsafeRawBufferPointer(start: batch.page(position).bytes, count: Int(RP_PAGE_SIZE)))
@@ -26,16 +29,21 @@ extension FramesCommand {
     }
 }
 
-/// A decoded `FramesCommand`. Its pages point into the encoded bytes and are valid only as long as those bytes. The
-/// generated decoder would copy the pages.
+/// A decoded `FramesCommand` or `WritesCommand`. Its pages and receipts point into the encoded bytes and are valid only
+/// as long as those bytes. The generated decoder would copy the pages.
 struct FramesView {
     let database: String
     let pages: [rp_page_image]
+    /// The encoded receipts, or `nil` for a `FramesCommand`.
+    let receipts: UnsafeRawBufferPointer?
 
     init(_ bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = WordReader(bytes, message: "FramesCommand")
-        // The first word contains format 1 and command type 2.
-        guard try reader.word() & 0xffff == 0x0201 else { throw reader.error(.invalidValue) }
+        // The first word contains format 1 and the type of the command.
+        var type = try reader.word() & 0xffff
+        self.receipts = type == 0x0501 ? try reader.blobBytes() : nil
+        if type == 0x0501 { type = try reader.word() & 0xffff }
+        guard type == 0x0201 else { throw reader.error(.invalidValue) }
         self.database = try reader.text()
         // Skip the transaction number and the truncation, which are always zero.
         try reader.skip(12)

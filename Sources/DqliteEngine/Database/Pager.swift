@@ -95,7 +95,12 @@ final class Pager: @unchecked Sendable {
     func doomOverlay() { rp_overlay_doom(self.handle) }
     func rebuildOverlay() -> ResultCode { ResultCode(rp_overlay_rebuild(self.handle)) }
     var uncutPages: Int { Int(rp_uncut_pages(self.handle)) }
-    func cut() -> Batch? { rp_cut(self.handle).map(Batch.init) }
+    func cut() -> Batch? { rp_cut(self.handle).map { Batch($0) } }
+
+    /// Cuts a batch that also contains the receipts of its writes.
+    func cut(with writes: inout UnsettledWrites) -> Batch? {
+        rp_cut(self.handle).map { Batch($0, receipts: writes.takeForBatch()) }
+    }
 
     func apply(_ batch: Batch, at index: UInt64) -> ResultCode {
         ResultCode(rp_apply_batch(self.handle, batch.handle, index))
@@ -126,8 +131,13 @@ final class Pager: @unchecked Sendable {
 /// @unchecked: a batch never changes.
 final class Batch: @unchecked Sendable {
     let handle: OpaquePointer
+    /// The encoded receipts of the exactly-once writes among the transactions, and their number.
+    let receipts: (bytes: [UInt8], count: Int)
 
-    init(_ handle: OpaquePointer) { self.handle = handle }
+    init(_ handle: OpaquePointer, receipts: (bytes: [UInt8], count: Int) = ([], 0)) {
+        self.handle = handle
+        self.receipts = receipts
+    }
 
     deinit { rp_batch_release(self.handle) }
 

@@ -46,6 +46,11 @@ struct WriterQueue {
         return .waits(self.lastTicket)
     }
 
+    /// Returns `true` if a session holds the lock or waits for it.
+    func contains(_ owner: Owner) -> Bool {
+        self.holder?.owner == owner || (0..<self.waiters.count).contains { self.waiters[$0].owner == owner }
+    }
+
     /// Releases the lock or stops waiting for it. Does nothing if the session neither holds the lock nor waits for it.
     ///
     /// - Returns: The session that now holds the lock, or `nil` if the lock was not passed on.

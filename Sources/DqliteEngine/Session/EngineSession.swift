@@ -1,5 +1,6 @@
 public import DqliteProtocol
 internal import DqliteRaft
+internal import DqliteThreads
 internal import Synchronization
 
 /// A client's session, with its connections, prepared statements, and transaction.
@@ -72,12 +73,26 @@ public final class EngineSession: Sendable {
         _ kind: RequestKind, revision: UInt8, request: any RequestBytes, timeout: Duration?,
         requiresTransaction: Bool = false, isCurrent: Bool = false, sink: any ResponseSink
     ) {
-        self.run(timeout: timeout, sink) { () throws(EngineError) in
+        var context = RequestContext()
+        (context.timeout, context.requiresTransaction, context.isCurrent) = (timeout, requiresTransaction, isCurrent)
+        self.run(kind, revision: revision, request: request, context: context, sink: sink)
+    }
+
+    package func run(
+        _ kind: RequestKind, revision: UInt8, request: any RequestBytes, context: RequestContext, sink: any ResponseSink
+    ) {
+        self.run(timeout: context.timeout, sink) { () throws(EngineError) in
             try Execution(
-                kind, revision: revision, request: request, encoding: self.runner.encoding,
-                requiresTransaction: requiresTransaction, isCurrent: isCurrent, sink: sink)
+                kind, revision: revision, request: request, encoding: self.runner.encoding, context: context, sink: sink
+            )
         }
     }
+
+    /// Returns the number of a new exactly-once session for this database, or `nil` if the node is not the leader.
+    package func beginWriteSession() -> UInt64? { self.database.parts.writeSessions.withLock { $0.begin() } }
+
+    /// Whether the session holds the write lock or waits for it.
+    package var wantsWriteLock: Bool { self.database.state.withLock { $0.queue.contains(self.number) } }
 
     /// Deletes the content of the database, and reports the result to `sink` like that of ExecSQL.
     func deleteDatabase(sink: any ResponseSink) {

@@ -72,6 +72,10 @@ final class Execution: @unchecked Sendable {
         var rowsAreCommitted = false
         /// Whether the current wait covers everything that the snapshot of the open transaction shows.
         var awaitsSnapshot = false
+        /// Whether this slice has called ``Database/beginWrite(_:)``.
+        var isWriting = false
+        /// Whether a statement was committed since the last receipt.
+        var needsReceipt = false
     }
 
     let kind: RequestKind
@@ -80,8 +84,7 @@ final class Execution: @unchecked Sendable {
     private let request: any RequestBytes
     /// The size of the request, in bytes.
     let size: Int
-    let requiresTransaction: Bool
-    let isCurrent: Bool
+    let context: RequestContext
     /// Whether to delete the content of the database. The request is then VACUUM.
     let deletesDatabase: Bool
     let sink: any ResponseSink
@@ -100,8 +103,7 @@ final class Execution: @unchecked Sendable {
     /// ``EngineSession/run(_:revision:request:timeout:requiresTransaction:isCurrent:sink:)``.
     init(
         _ kind: RequestKind, revision: UInt8, request: any RequestBytes, encoding: WireEncoding,
-        requiresTransaction: Bool = false, isCurrent: Bool = false, deletesDatabase: Bool = false,
-        sink: any ResponseSink
+        context: RequestContext = RequestContext(), deletesDatabase: Bool = false, sink: any ResponseSink
     ) throws(EngineError) {
         // The bytes stay at this address as long as the request exists.
         let bytes = request.withUnsafeBytes { $0 }
@@ -109,8 +111,7 @@ final class Execution: @unchecked Sendable {
         self.revision = revision
         self.request = request
         self.size = bytes.count
-        self.requiresTransaction = requiresTransaction
-        self.isCurrent = isCurrent
+        self.context = context
         self.deletesDatabase = deletesDatabase
         self.sink = sink
         self.script = try Script(kind, bytes, encoding, revision: revision)

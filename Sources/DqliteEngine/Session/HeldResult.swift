@@ -4,7 +4,7 @@
 final class HeldResult: RowSink, @unchecked Sendable {
     private(set) var parts: [[UInt8]] = []
     private var part: [UInt8] = []
-    private var size = 0
+    private(set) var size = 0
     private let limit: Int
     private let memory: SessionMemory
 
@@ -14,6 +14,14 @@ final class HeldResult: RowSink, @unchecked Sendable {
     init(limit: Int, memory: SessionMemory) {
         self.limit = limit
         self.memory = memory
+    }
+
+    /// Creates a result that has ended.
+    convenience init(parts: [[UInt8]], memory: SessionMemory) {
+        self.init(limit: 0, memory: memory)
+        self.parts = parts
+        self.size = parts.reduce(0) { $0 + $1.count }
+        memory.add(self.size)
     }
 
     deinit { self.memory.remove(self.size) }

@@ -44,6 +44,7 @@ extension StatementRunner {
                 execution.stage = .writeLock
             case .ready:
                 if let place = self.place(from: thread) { return .moves(place) }
+                if self.holdsWriteLock { try self.beginWrite() }
                 try self.bind()
                 if execution.kind == .query || execution.kind == .querySQL {
                     execution.stage = .rows
@@ -247,6 +248,7 @@ extension StatementRunner {
     private func noteCommit() {
         let execution = self.running
         execution.effects.hasCommitted = true
+        execution.effects.needsReceipt = true
         execution.effects.firstCommit = execution.effects.firstCommit ?? self.overlay?.newestTransaction
     }
 

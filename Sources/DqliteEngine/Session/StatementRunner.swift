@@ -117,7 +117,7 @@ final class StatementRunner: @unchecked Sendable {
 
     /// Throws if the request belongs to a transaction that has ended.
     func checkTransaction() throws(EngineError) {
-        guard let execution, execution.requiresTransaction, !self.isInTransaction else { return }
+        guard let execution, execution.context.requiresTransaction, !self.isInTransaction else { return }
         // The error below already tells the client about the rollback.
         self.abort = nil
         let reason = self.transactionEnd.map { ": \($0)" } ?? ""
@@ -139,6 +139,11 @@ final class StatementRunner: @unchecked Sendable {
         switch execution.stage {
         case .committing(let response): return self.finishCommitting(response, outcome)
         case .replay(let held, let part): return self.replay(held, from: part)
+        case .begin:
+            guard let write = execution.context.write, let floor = execution.context.resolvesAfter else { break }
+            // The search can read megabytes.
+            if case .caller = thread { return .moves(.pool(.preparation)) }
+            do { return self.finish(try self.resolve(write, after: floor)) } catch { return .finished(.failure(error)) }
         default: break
         }
         let end: SliceEnd
@@ -163,7 +168,10 @@ final class StatementRunner: @unchecked Sendable {
             execution.stage = .compile
             self.returnReader()
         }
-        guard case .finished(let response) = end else { return end }
+        guard case .finished(let response) = end else {
+            self.endWrite(with: nil)
+            return end
+        }
         return self.settle(response)
     }
 
@@ -199,6 +207,7 @@ final class StatementRunner: @unchecked Sendable {
             self.transactionEnd = nil
         }
         if self.isInTransaction, voidReason == nil { self.transactionEnd = nil }
+        self.endWrite(with: response)
         self.allowChanges()
         let gate = self.gate(of: execution, isFailure: { if case .failure = response { true } else { false } }())
         if !self.isInTransaction { self.overlay?.snapshotIsCommitted = false }
@@ -267,7 +276,7 @@ final class StatementRunner: @unchecked Sendable {
     /// Returns `true` if this node's data is recent enough, because this node is certainly the leader or the request
     /// accepts older data.
     private func isCurrent(_ execution: Execution) -> Bool {
-        execution.isCurrent || self.database.parts.replicator.holdsLease
+        execution.context.isCurrent || self.database.parts.replicator.holdsLease
     }
 
     /// Returns `true` if the response shows data that is not known to be recent enough.

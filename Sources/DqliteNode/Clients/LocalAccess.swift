@@ -1,5 +1,6 @@
 package import DqliteEngine
 package import DqliteProtocol
+import DqliteRaft
 package import NIOCore
 import Synchronization
 
@@ -11,6 +12,12 @@ package struct LocalAccess: Sendable {
     package var address: String { self.node.address }
     /// Whether this node is the leader and serves clients.
     package var isLeader: Bool { self.node.isLeader }
+
+    /// The index of the last entry that this node has applied.
+    package var appliedIndex: UInt64 { self.node.cluster.appliedIndex.rawValue }
+
+    /// Returns the response to the OpenRequest of a session.
+    package func opened(_ session: any StorageSession) -> DatabaseResponse { self.node.opened(session) }
 
     package func openSession(database: String, isStateless: Bool) throws(EngineError) -> any StorageSession {
         try self.node.storage.openSession(

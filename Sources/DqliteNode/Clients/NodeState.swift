@@ -1,5 +1,6 @@
 import DqliteEngine
 import DqliteProtocol
+import DqliteRaft
 import Logging
 import NIOCore
 import Synchronization
@@ -59,6 +60,16 @@ final class NodeState: Sendable {
     var weight: UInt64 {
         get { self.weightOfNode.load(ordering: .relaxed) }
         set { self.weightOfNode.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Returns the response to the OpenRequest of a session in the protobuf encoding.
+    func opened(_ session: any StorageSession) -> DatabaseResponse {
+        var response = DatabaseResponse()
+        let configuration = self.cluster.view.configuration
+        guard configuration.version >= .receipts, let number = session.beginWriteSession() else { return response }
+        response.exactlyOnceSession = number
+        response.clusterNumber = configuration.cluster?.number ?? 0
+        return response
     }
 
     /// Copies a database for a dump. `completion` is called immediately or on an engine thread. It must keep the permit

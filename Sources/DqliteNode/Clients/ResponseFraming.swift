@@ -7,10 +7,11 @@ import NIOCore
 enum ResponseFraming: Sendable {
     /// The dqlite encoding, in the revision of the request.
     case dqlite(revision: UInt8)
-    case protobuf(requestID: UInt64)
+    /// The protobuf encoding. Responses omit the index if it is zero.
+    case protobuf(requestID: UInt64, appliedIndex: UInt64 = 0)
 
     /// The ID of the request, or zero in the dqlite encoding, which has no IDs.
-    var requestID: UInt64 { if case .protobuf(let requestID) = self { requestID } else { 0 } }
+    var requestID: UInt64 { if case .protobuf(let requestID, _) = self { requestID } else { 0 } }
 
     /// Appends a response.
     ///
@@ -19,8 +20,10 @@ enum ResponseFraming: Sendable {
     func write(_ response: Response.Body, to buffer: inout ByteBuffer) -> Bool {
         switch self {
         case .dqlite(let revision): return buffer.writeDqliteResponse(response, revision: revision)
-        case .protobuf(let requestID):
-            buffer.writeEnvelope(Response(requestID: requestID, body: response))
+        case .protobuf(let requestID, let appliedIndex):
+            var envelope = Response(requestID: requestID, body: response)
+            envelope.appliedIndex = appliedIndex
+            buffer.writeEnvelope(envelope)
             if case .failure = response { return false }
             return true
         }
@@ -46,7 +49,7 @@ enum ResponseFraming: Sendable {
                 var writer = WordWriter(UnsafeMutableRawBufferPointer(rebasing: memory.prefix(FrameHeader.size)))
                 header.encode(into: &writer)
             }
-        case .protobuf(let requestID): RowsEnvelope(requestID: requestID).write(to: &rows)
+        case .protobuf(let id, let index): RowsEnvelope(requestID: id, appliedIndex: index).write(to: &rows)
         }
     }
 
@@ -55,7 +58,7 @@ enum ResponseFraming: Sendable {
     func size(bodySize: Int) -> Int {
         switch self {
         case .dqlite: bodySize
-        case .protobuf(let requestID): RowsEnvelope(requestID: requestID).size(bodySize: bodySize)
+        case .protobuf(let id, let index): RowsEnvelope(requestID: id, appliedIndex: index).size(bodySize: bodySize)
         }
     }
 
@@ -64,7 +67,7 @@ enum ResponseFraming: Sendable {
     func largestBody(in size: Int) -> Int {
         switch self {
         case .dqlite: size
-        case .protobuf(let requestID): RowsEnvelope(requestID: requestID).largestBody(in: size)
+        case .protobuf(let id, let index): RowsEnvelope(requestID: id, appliedIndex: index).largestBody(in: size)
         }
     }
 }

@@ -15,8 +15,8 @@ protocol Storage: Sendable {
 /// A session of the engine. See ``EngineSession``.
 package protocol StorageSession: AnyObject, Sendable {
     func run(
-        _ kind: RequestKind, revision: UInt8, request: any RequestBytes, timeout: Duration?,
-        requiresTransaction: Bool, isCurrent: Bool, sink: any ResponseSink)
+        _ kind: RequestKind, revision: UInt8, request: any RequestBytes, context: RequestContext, sink: any ResponseSink
+    )
     func run<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> Read.Rows?
     func run(
         _ kind: RequestKind, revision: UInt8, request: UnsafeRawBufferPointer, sizeLimit: Int, isCurrent: Bool,
@@ -24,6 +24,8 @@ package protocol StorageSession: AnyObject, Sendable {
     ) -> Bool
     /// Whether the session accepts no more requests, because its engine was closed.
     var isOver: Bool { get }
+    var wantsWriteLock: Bool { get }
+    func beginWriteSession() -> UInt64?
     func resume()
     func interrupt()
     func close(completion: @escaping @Sendable () -> Void)

@@ -26,6 +26,8 @@ protocol Cluster: Sendable {
     /// Whether this node is the leader and has applied all entries of earlier terms.
     var isServing: Bool { get }
     var view: ClusterView { get }
+    /// The index of the last entry that this node has applied.
+    var appliedIndex: LogIndex { get }
     /// Starts a change. `completion` is called on any thread.
     func change(_ change: ClusterChange, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
     /// Checks that the data of this node is at most `bound` old, and waits for missing entries if necessary.

@@ -322,6 +322,8 @@ extension RaftDriver: Cluster {
 
     var view: ClusterView { self.published.withLock { $0 } }
 
+    var appliedIndex: LogIndex { self.applier.applied }
+
     func confirmFreshness(within bound: Duration, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
         if self.awaitsComparison.load(ordering: .relaxed) { return completion(.failure(.noFreshness)) }
         if self.isServing {

@@ -167,8 +167,8 @@ public struct DqliteNodeConfiguration: Sendable {
         }
         /// The maximum number of sessions on a connection in the protobuf encoding.
         public var sessionsPerConnection = 256
-        /// The maximum number of concurrent requests in session 0 of a connection in the protobuf encoding. Further
-        /// requests wait.
+        /// The maximum number of concurrent reads, and that of concurrent writes, in session 0 of a connection in the
+        /// protobuf encoding. Further requests wait. A query counts until it has sent its first rows.
         public var statelessRequestsPerConnection = 8
         /// The number of unread response bytes on a connection at which its results pause until the client reads them.
         /// At four times the limit, the node stops reading requests from the connection.

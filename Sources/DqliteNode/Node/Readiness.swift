@@ -9,11 +9,13 @@ package final class Readiness<Value: Sendable>: Sendable {
     }
 
     private let state = Mutex(State.starting([:], nextID: 0))
+    /// A copy of the state for ``isReady``, which every call of a database reads.
+    private let hasSucceeded = Atomic(false)
 
     package init() {}
 
     /// Whether the service is ready and has not stopped.
-    package var isReady: Bool { self.state.withLock { if case .ready = $0 { true } else { false } } }
+    package var isReady: Bool { self.hasSucceeded.load(ordering: .acquiring) }
 
     package func succeed(_ value: Value) { self.end(.ready(value)) { $0.resume(returning: value) } }
 
@@ -22,6 +24,8 @@ package final class Readiness<Value: Sendable>: Sendable {
     private func end(_ end: State, _ resume: (CheckedContinuation<Value, any Error>) -> Void) {
         let waiting = self.state.withLock { state -> [UInt64: CheckedContinuation<Value, any Error>] in
             defer { state = end }
+            let isReady = if case .ready = end { true } else { false }
+            self.hasSucceeded.store(isReady, ordering: .releasing)
             guard case .starting(let waiting, _) = state else { return [:] }
             return waiting
         }

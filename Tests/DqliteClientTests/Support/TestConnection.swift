@@ -41,7 +41,8 @@ final class TestConnection: Sendable {
         }
         try await channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).get()
         self.connection = DqliteConnection(
-            link: link, sessionID: link.makeSession(), databaseID: 0, address: .hostname("127.0.0.1", port: 1),
+            link: link, sessionID: link.makeSession(), opened: DatabaseResponse(),
+            address: .hostname("127.0.0.1", port: 1),
             database: "test", configuration: configuration,
             eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "test"))
     }

@@ -69,6 +69,7 @@ final class FakeSession: StorageSession {
         var isPaused = false
         /// Whether the engine has closed the session.
         var isOver = false
+        var wantsWriteLock = false
     }
 
     let database: String
@@ -87,17 +88,19 @@ final class FakeSession: StorageSession {
     var interrupts: Int { self.state.withLock { $0.interrupts } }
     var isClosed: Bool { self.state.withLock { $0.isClosed } }
     var sink: any ResponseSink { self.runs.last!.sink }
+    var wantsWriteLock: Bool { self.state.withLock { $0.wantsWriteLock } }
+
+    func beginWriteSession() -> UInt64? { nil }
 
     func run(
-        _ kind: RequestKind, revision: UInt8, request: any RequestBytes, timeout: Duration?,
-        requiresTransaction: Bool, isCurrent: Bool, sink: any ResponseSink
+        _ kind: RequestKind, revision: UInt8, request: any RequestBytes, context: RequestContext, sink: any ResponseSink
     ) {
         let body = request.withUnsafeBytes { [UInt8]($0) }
         self.state.withLock {
             $0.runs.append(
                 Run(
-                    kind: kind, revision: revision, body: body, timeout: timeout,
-                    requiresTransaction: requiresTransaction, isCurrent: isCurrent, sink: sink))
+                    kind: kind, revision: revision, body: body, timeout: context.timeout,
+                    requiresTransaction: context.requiresTransaction, isCurrent: context.isCurrent, sink: sink))
         }
     }
 
@@ -190,6 +193,7 @@ final class FakeCluster: Cluster {
 
     private var isMember: Bool { self.id == 1 || self.id == DqliteNodeConfiguration.bootstrapID }
 
+    var appliedIndex: LogIndex { .zero }
     var isServing: Bool { self.serves && self.isMember }
 
     var view: ClusterView {

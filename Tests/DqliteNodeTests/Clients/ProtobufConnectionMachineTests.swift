@@ -119,7 +119,7 @@ struct ProtobufConnectionMachineTests {
     /// A request with an unknown critical field is rejected, whatever the field's type.
     @Test func rejectsUnknownCriticalFields() throws {
         var machine = Machine(limits: .init())
-        for field: UInt8 in 15...19 {
+        for field: UInt8 in 15...18 {
             // From field 16 on, keys have two bytes.
             let keys: [[UInt8]] = [UInt16(0), 2].map { type in
                 let key = UInt16(field) << 3 | type
@@ -200,6 +200,7 @@ struct ProtobufConnectionMachineTests {
             Request(requestID: 1, minimumCommitIndex: 1, body: statement),
             Request(requestID: 1, exactlyOnceSession: 1, body: statement),
             Request(requestID: 1, exactlyOnceSequence: 1, body: statement),
+            Request(requestID: 1, exactlyOnceSession: 1, exactlyOnceSequence: 1, body: .leader(LeaderRequest())),
             Request(requestID: 1, readConsistency: ReadConsistency(rawValue: 9), body: statement),
             Request(requestID: 1, body: .batch(BatchRequest())),
             Request(requestID: 1, body: nil),

@@ -12,6 +12,13 @@ import Testing
 @testable import DqliteNode
 
 struct ProtobufHandlerTests {
+    /// The response to Open. The fake engine has no exactly-once sessions.
+    private static var database: Response.Body {
+        var response = DatabaseResponse()
+        response.heartbeatIntervalMilliseconds = 500
+        return .database(response)
+    }
+
     private func connected(
         id: UInt64 = 1, limits: (inout DqliteNodeConfiguration.Limits) -> Void = { _ in }
     ) throws -> HandlerTest {
@@ -24,7 +31,7 @@ struct ProtobufHandlerTests {
     private func opened(limits: (inout DqliteNodeConfiguration.Limits) -> Void = { _ in }) throws -> HandlerTest {
         let test = try self.connected(limits: limits)
         try test.send(Request(requestID: 1, body: .open(OpenRequest(name: "test"))))
-        #expect(try test.envelopes() == [Response(requestID: 1, body: .database(DatabaseResponse()))])
+        #expect(try test.envelopes() == [Response(requestID: 1, body: Self.database)])
         return test
     }
 
@@ -236,7 +243,7 @@ struct ProtobufHandlerTests {
         #expect(test.session.runs.count == 1)
         try test.send(Request(requestID: 5, body: .open(OpenRequest(name: "again"))))
         let responses = try test.envelopes()
-        #expect(responses.first == Response(requestID: 3, body: .database(DatabaseResponse())))
+        #expect(responses.first == Response(requestID: 3, body: Self.database))
         #expect(try self.failure(Array(responses.dropFirst()), id: 5).code == FailureCode.busy)
     }
 
@@ -395,7 +402,7 @@ struct ProtobufHandlerTests {
         }
         for session: UInt64 in 6...7 {
             try test.send(Request(requestID: 1, sessionID: session, body: .open(OpenRequest(name: "test"))))
-            #expect(try test.envelopes().map(\.body) == [.database(DatabaseResponse())])
+            #expect(try test.envelopes().map(\.body) == [Self.database])
         }
         try test.send(Request(requestID: 1, sessionID: 8, body: .open(OpenRequest(name: "test"))))
         #expect(try self.failure(test.envelopes(), id: 1).code == FailureCode.busy)

@@ -1,8 +1,8 @@
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
-import DqliteWire
 import Foundation
+import LogSimulation
 
 /// Builds the content of databases from log entries, page by page and without the engine.
 struct NaiveReplay {
@@ -16,10 +16,7 @@ struct NaiveReplay {
     private(set) var entries = 0
 
     mutating func apply(_ data: [UInt8]) throws {
-        let command = try data.withUnsafeBytes { bytes in
-            var reader = WordReader(bytes, message: "FramesCommand")
-            return try FramesCommand(dqlite: &reader, revision: 0)
-        }
+        let command = try FramesCommand(entry: data)
         var database = self.databases[command.name] ?? Database()
         for (position, number) in command.pageNumbers.enumerated() {
             let page = command.pages[position * Self.pageSize..<(position + 1) * Self.pageSize]

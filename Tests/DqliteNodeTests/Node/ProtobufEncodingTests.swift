@@ -11,7 +11,7 @@ struct ProtobufEncodingTests {
     private func opened(_ node: RunningNode, _ body: (TestConnection) async throws -> Void) async throws {
         try await node.connected(Preface.protobuf) { connection in
             let response = try await connection.call(Request(requestID: 1, body: .open(OpenRequest(name: "test"))))
-            #expect(response == .database(DatabaseResponse()))
+            #expect(response?.message is DatabaseResponse)
             try await body(connection)
         }
     }

@@ -49,7 +49,7 @@
                 try await TestConnection.with(node.address) { connection in
                     try await connection.send(ByteBuffer(integer: Preface.protobuf, endianness: .little))
                     let open = Request(requestID: 1, body: .open(OpenRequest(name: "test")))
-                    #expect(try await connection.call(open) == .database(DatabaseResponse()))
+                    #expect(try await connection.call(open)?.message is DatabaseResponse)
                     let before = try await self.sizeInUse(node)
                     try await connection.send(
                         Request(

@@ -1,6 +1,6 @@
 import DqliteProtocol
 import DqliteRaft
-import DqliteWire
+import LogSimulation
 
 /// The file that results from applying all committed entries. Each node's database must match it byte for byte.
 struct CommittedFile {
@@ -23,11 +23,7 @@ struct CommittedFile {
             self.history.append(self.hash)
             return true
         }
-        let command = entry.data.withUnsafeBytes { bytes -> FramesCommand? in
-            var reader = WordReader(bytes, message: "FramesCommand")
-            return try? FramesCommand(dqlite: &reader, revision: 0)
-        }
-        guard let command else { return false }
+        guard let command = try? FramesCommand(entry: entry.data) else { return false }
         self.lastCommand = entry.index
         for (index, number) in command.pageNumbers.enumerated() {
             let page = command.pages[index * Self.pageSize..<(index + 1) * Self.pageSize]

@@ -85,6 +85,7 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         configuration.batchesInFlight = plan.batchesInFlight
         configuration.checkpointPages = plan.checkpointPages
         configuration.checkpointIdleLimit = .microseconds((plan.checkpointInterval ?? .seconds(1)).microseconds)
+        if self.cluster.seed.isMultiple(of: 3) { configuration.maximumReceiptMemory = 1024 }
         configuration.maximumTransactionSize = 64 * self.pageSize
         configuration.writeTimeout = .microseconds(plan.requestTimeout.upperBound.microseconds)
         #if PlantedDefects

@@ -74,6 +74,11 @@ extension EngineDatabase {
             }
             let run = SessionRun(request, script, on: session, isCurrent: isCurrent)
             self.runs[run.id] = run
+            // Leave some writes without a receipt, like those of go-dqlite.
+            if !request.transaction.isReadOnly, run.id % 5 != 0, let number = session.beginWriteSession() {
+                let id = WriteID(session: number, sequence: run.id + 1)
+                self.cluster.writes[run.id] = SentWrite(id: id, floor: self.applied, script: script)
+            }
             self.proceed(run, after: [])
         } catch {
             self.node.reject(request)
@@ -102,9 +107,13 @@ extension EngineDatabase {
         guard let bytes = try? message.dqliteBytes(revision: 0) else {
             preconditionFailure("the script contains a NUL character")
         }
-        run.session.run(
-            Message.kind, revision: 0, request: RequestBody(bytes: bytes), timeout: nil, isCurrent: run.isCurrent,
-            sink: sink)
+        var context = RequestContext()
+        context.isCurrent = run.isCurrent
+        if case .running = run.stage, run.script.isCommitting {
+            self.cluster.writes[run.id]?.script = run.script
+            context.write = self.cluster.writes[run.id]?.id
+        }
+        run.session.run(Message.kind, revision: 0, request: RequestBody(bytes: bytes), context: context, sink: sink)
     }
 
     /// Continues the transactions whose requests have completed. The engine reports these requests in no particular

@@ -94,4 +94,7 @@ public let allMessages: [any WireMessage.Type] = [
     DatabaseDigest.self,
     StoredDigest.self,
     LogManifest.self,
+    WritesCommand.self,
+    Receipts.self,
+    Receipt.self,
 ]

@@ -274,4 +274,13 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("LogManifest", Dqlite_LogManifest.self) {
         UnsafeMutableRawPointer(dqlite__log_manifest__unpack(nil, $0, $1))
     },
+    OracleMessage("WritesCommand", Dqlite_WritesCommand.self) {
+        UnsafeMutableRawPointer(dqlite__writes_command__unpack(nil, $0, $1))
+    },
+    OracleMessage("Receipts", Dqlite_Receipts.self) {
+        UnsafeMutableRawPointer(dqlite__receipts__unpack(nil, $0, $1))
+    },
+    OracleMessage("Receipt", Dqlite_Receipt.self) {
+        UnsafeMutableRawPointer(dqlite__receipt__unpack(nil, $0, $1))
+    },
 ]

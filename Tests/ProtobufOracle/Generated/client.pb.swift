@@ -524,6 +524,12 @@ public nonisolated struct Dqlite_DatabaseResponse: Sendable {
 
   public var databaseID: UInt32 = 0
 
+  public var exactlyOnceSession: UInt64 = 0
+
+  public var clusterNumber: UInt64 = 0
+
+  public var heartbeatIntervalMs: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1673,7 +1679,7 @@ nonisolated extension Dqlite_DatabaseDigest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".DatabaseResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}exactly_once_session\0\u{3}cluster_number\0\u{3}heartbeat_interval_ms\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1682,6 +1688,9 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt32Field(value: &self.databaseID) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.exactlyOnceSession) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.clusterNumber) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.heartbeatIntervalMs) }()
       default: break
       }
     }
@@ -1691,11 +1700,23 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
     if self.databaseID != 0 {
       try visitor.visitSingularUInt32Field(value: self.databaseID, fieldNumber: 1)
     }
+    if self.exactlyOnceSession != 0 {
+      try visitor.visitSingularUInt64Field(value: self.exactlyOnceSession, fieldNumber: 2)
+    }
+    if self.clusterNumber != 0 {
+      try visitor.visitSingularUInt64Field(value: self.clusterNumber, fieldNumber: 3)
+    }
+    if self.heartbeatIntervalMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.heartbeatIntervalMs, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_DatabaseResponse, rhs: Dqlite_DatabaseResponse) -> Bool {
     if lhs.databaseID != rhs.databaseID {return false}
+    if lhs.exactlyOnceSession != rhs.exactlyOnceSession {return false}
+    if lhs.clusterNumber != rhs.clusterNumber {return false}
+    if lhs.heartbeatIntervalMs != rhs.heartbeatIntervalMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

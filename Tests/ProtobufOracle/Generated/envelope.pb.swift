@@ -62,233 +62,279 @@ public nonisolated enum Dqlite_ReadConsistency: SwiftProtobuf.Enum, Swift.CaseIt
 
 }
 
-public nonisolated struct Dqlite_Request: Sendable {
+public nonisolated struct Dqlite_Request: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var requestID: UInt64 = 0
+  public var requestID: UInt64 {
+    get {_storage._requestID}
+    set {_uniqueStorage()._requestID = newValue}
+  }
 
-  public var sessionID: UInt64 = 0
+  public var sessionID: UInt64 {
+    get {_storage._sessionID}
+    set {_uniqueStorage()._sessionID = newValue}
+  }
 
-  public var timeoutMs: UInt64 = 0
+  public var timeoutMs: UInt64 {
+    get {_storage._timeoutMs}
+    set {_uniqueStorage()._timeoutMs = newValue}
+  }
 
-  public var window: UInt64 = 0
+  public var window: UInt64 {
+    get {_storage._window}
+    set {_uniqueStorage()._window = newValue}
+  }
 
-  public var readConsistency: Dqlite_ReadConsistency = .default
+  public var readConsistency: Dqlite_ReadConsistency {
+    get {_storage._readConsistency}
+    set {_uniqueStorage()._readConsistency = newValue}
+  }
 
-  public var maximumStalenessMs: UInt64 = 0
+  public var maximumStalenessMs: UInt64 {
+    get {_storage._maximumStalenessMs}
+    set {_uniqueStorage()._maximumStalenessMs = newValue}
+  }
 
-  public var minimumCommitIndex: UInt64 = 0
+  public var minimumCommitIndex: UInt64 {
+    get {_storage._minimumCommitIndex}
+    set {_uniqueStorage()._minimumCommitIndex = newValue}
+  }
 
-  public var exactlyOnceSession: UInt64 = 0
+  public var exactlyOnceSession: UInt64 {
+    get {_storage._exactlyOnceSession}
+    set {_uniqueStorage()._exactlyOnceSession = newValue}
+  }
 
-  public var exactlyOnceSequence: UInt64 = 0
+  public var exactlyOnceSequence: UInt64 {
+    get {_storage._exactlyOnceSequence}
+    set {_uniqueStorage()._exactlyOnceSequence = newValue}
+  }
 
-  public var inTransaction: Bool = false
+  public var inTransaction: Bool {
+    get {_storage._inTransaction}
+    set {_uniqueStorage()._inTransaction = newValue}
+  }
 
-  public var exactlyOnceAcknowledged: UInt64 = 0
+  public var resolveAfter: UInt64 {
+    get {_storage._resolveAfter}
+    set {_uniqueStorage()._resolveAfter = newValue}
+  }
 
-  public var body: Dqlite_Request.OneOf_Body? = nil
+  public var exactlyOnceAcknowledged: UInt64 {
+    get {_storage._exactlyOnceAcknowledged}
+    set {_uniqueStorage()._exactlyOnceAcknowledged = newValue}
+  }
+
+  public var sendsHeartbeats: Bool {
+    get {_storage._sendsHeartbeats}
+    set {_uniqueStorage()._sendsHeartbeats = newValue}
+  }
+
+  public var body: OneOf_Body? {
+    get {return _storage._body}
+    set {_uniqueStorage()._body = newValue}
+  }
 
   public var cancel: Dqlite_CancelRequest {
     get {
-      if case .cancel(let v)? = body {return v}
+      if case .cancel(let v)? = _storage._body {return v}
       return Dqlite_CancelRequest()
     }
-    set {body = .cancel(newValue)}
+    set {_uniqueStorage()._body = .cancel(newValue)}
   }
 
   public var grant: Dqlite_GrantRequest {
     get {
-      if case .grant(let v)? = body {return v}
+      if case .grant(let v)? = _storage._body {return v}
       return Dqlite_GrantRequest()
     }
-    set {body = .grant(newValue)}
+    set {_uniqueStorage()._body = .grant(newValue)}
   }
 
   public var closeSession: Dqlite_CloseSessionRequest {
     get {
-      if case .closeSession(let v)? = body {return v}
+      if case .closeSession(let v)? = _storage._body {return v}
       return Dqlite_CloseSessionRequest()
     }
-    set {body = .closeSession(newValue)}
+    set {_uniqueStorage()._body = .closeSession(newValue)}
   }
 
   public var batch: Dqlite_BatchRequest {
     get {
-      if case .batch(let v)? = body {return v}
+      if case .batch(let v)? = _storage._body {return v}
       return Dqlite_BatchRequest()
     }
-    set {body = .batch(newValue)}
+    set {_uniqueStorage()._body = .batch(newValue)}
   }
 
   public var leader: Dqlite_LeaderRequest {
     get {
-      if case .leader(let v)? = body {return v}
+      if case .leader(let v)? = _storage._body {return v}
       return Dqlite_LeaderRequest()
     }
-    set {body = .leader(newValue)}
+    set {_uniqueStorage()._body = .leader(newValue)}
   }
 
   public var client: Dqlite_ClientRequest {
     get {
-      if case .client(let v)? = body {return v}
+      if case .client(let v)? = _storage._body {return v}
       return Dqlite_ClientRequest()
     }
-    set {body = .client(newValue)}
+    set {_uniqueStorage()._body = .client(newValue)}
   }
 
   public var heartbeat: Dqlite_HeartbeatRequest {
     get {
-      if case .heartbeat(let v)? = body {return v}
+      if case .heartbeat(let v)? = _storage._body {return v}
       return Dqlite_HeartbeatRequest()
     }
-    set {body = .heartbeat(newValue)}
+    set {_uniqueStorage()._body = .heartbeat(newValue)}
   }
 
   public var `open`: Dqlite_OpenRequest {
     get {
-      if case .open(let v)? = body {return v}
+      if case .open(let v)? = _storage._body {return v}
       return Dqlite_OpenRequest()
     }
-    set {body = .open(newValue)}
+    set {_uniqueStorage()._body = .open(newValue)}
   }
 
   public var prepare: Dqlite_PrepareRequest {
     get {
-      if case .prepare(let v)? = body {return v}
+      if case .prepare(let v)? = _storage._body {return v}
       return Dqlite_PrepareRequest()
     }
-    set {body = .prepare(newValue)}
+    set {_uniqueStorage()._body = .prepare(newValue)}
   }
 
   public var exec: Dqlite_ExecRequest {
     get {
-      if case .exec(let v)? = body {return v}
+      if case .exec(let v)? = _storage._body {return v}
       return Dqlite_ExecRequest()
     }
-    set {body = .exec(newValue)}
+    set {_uniqueStorage()._body = .exec(newValue)}
   }
 
   public var query: Dqlite_QueryRequest {
     get {
-      if case .query(let v)? = body {return v}
+      if case .query(let v)? = _storage._body {return v}
       return Dqlite_QueryRequest()
     }
-    set {body = .query(newValue)}
+    set {_uniqueStorage()._body = .query(newValue)}
   }
 
   public var finalize: Dqlite_FinalizeRequest {
     get {
-      if case .finalize(let v)? = body {return v}
+      if case .finalize(let v)? = _storage._body {return v}
       return Dqlite_FinalizeRequest()
     }
-    set {body = .finalize(newValue)}
+    set {_uniqueStorage()._body = .finalize(newValue)}
   }
 
   public var execSql: Dqlite_ExecSQLRequest {
     get {
-      if case .execSql(let v)? = body {return v}
+      if case .execSql(let v)? = _storage._body {return v}
       return Dqlite_ExecSQLRequest()
     }
-    set {body = .execSql(newValue)}
+    set {_uniqueStorage()._body = .execSql(newValue)}
   }
 
   public var querySql: Dqlite_QuerySQLRequest {
     get {
-      if case .querySql(let v)? = body {return v}
+      if case .querySql(let v)? = _storage._body {return v}
       return Dqlite_QuerySQLRequest()
     }
-    set {body = .querySql(newValue)}
+    set {_uniqueStorage()._body = .querySql(newValue)}
   }
 
   public var interrupt: Dqlite_InterruptRequest {
     get {
-      if case .interrupt(let v)? = body {return v}
+      if case .interrupt(let v)? = _storage._body {return v}
       return Dqlite_InterruptRequest()
     }
-    set {body = .interrupt(newValue)}
+    set {_uniqueStorage()._body = .interrupt(newValue)}
   }
 
   public var connect: Dqlite_ConnectRequest {
     get {
-      if case .connect(let v)? = body {return v}
+      if case .connect(let v)? = _storage._body {return v}
       return Dqlite_ConnectRequest()
     }
-    set {body = .connect(newValue)}
+    set {_uniqueStorage()._body = .connect(newValue)}
   }
 
   public var add: Dqlite_AddRequest {
     get {
-      if case .add(let v)? = body {return v}
+      if case .add(let v)? = _storage._body {return v}
       return Dqlite_AddRequest()
     }
-    set {body = .add(newValue)}
+    set {_uniqueStorage()._body = .add(newValue)}
   }
 
   public var assign: Dqlite_AssignRequest {
     get {
-      if case .assign(let v)? = body {return v}
+      if case .assign(let v)? = _storage._body {return v}
       return Dqlite_AssignRequest()
     }
-    set {body = .assign(newValue)}
+    set {_uniqueStorage()._body = .assign(newValue)}
   }
 
   public var remove: Dqlite_RemoveRequest {
     get {
-      if case .remove(let v)? = body {return v}
+      if case .remove(let v)? = _storage._body {return v}
       return Dqlite_RemoveRequest()
     }
-    set {body = .remove(newValue)}
+    set {_uniqueStorage()._body = .remove(newValue)}
   }
 
   public var dump: Dqlite_DumpRequest {
     get {
-      if case .dump(let v)? = body {return v}
+      if case .dump(let v)? = _storage._body {return v}
       return Dqlite_DumpRequest()
     }
-    set {body = .dump(newValue)}
+    set {_uniqueStorage()._body = .dump(newValue)}
   }
 
   public var cluster: Dqlite_ClusterRequest {
     get {
-      if case .cluster(let v)? = body {return v}
+      if case .cluster(let v)? = _storage._body {return v}
       return Dqlite_ClusterRequest()
     }
-    set {body = .cluster(newValue)}
+    set {_uniqueStorage()._body = .cluster(newValue)}
   }
 
   public var transfer: Dqlite_TransferRequest {
     get {
-      if case .transfer(let v)? = body {return v}
+      if case .transfer(let v)? = _storage._body {return v}
       return Dqlite_TransferRequest()
     }
-    set {body = .transfer(newValue)}
+    set {_uniqueStorage()._body = .transfer(newValue)}
   }
 
   public var describe: Dqlite_DescribeRequest {
     get {
-      if case .describe(let v)? = body {return v}
+      if case .describe(let v)? = _storage._body {return v}
       return Dqlite_DescribeRequest()
     }
-    set {body = .describe(newValue)}
+    set {_uniqueStorage()._body = .describe(newValue)}
   }
 
   public var weight: Dqlite_WeightRequest {
     get {
-      if case .weight(let v)? = body {return v}
+      if case .weight(let v)? = _storage._body {return v}
       return Dqlite_WeightRequest()
     }
-    set {body = .weight(newValue)}
+    set {_uniqueStorage()._body = .weight(newValue)}
   }
 
   public var deleteDatabase: Dqlite_DeleteDatabaseRequest {
     get {
-      if case .deleteDatabase(let v)? = body {return v}
+      if case .deleteDatabase(let v)? = _storage._body {return v}
       return Dqlite_DeleteDatabaseRequest()
     }
-    set {body = .deleteDatabase(newValue)}
+    set {_uniqueStorage()._body = .deleteDatabase(newValue)}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -323,6 +369,8 @@ public nonisolated struct Dqlite_Request: Sendable {
   }
 
   public init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct Dqlite_CancelRequest: Sendable {
@@ -385,6 +433,8 @@ public nonisolated struct Dqlite_Response: Sendable {
   public var commitIndex: UInt64 = 0
 
   public var more: Bool = false
+
+  public var appliedIndex: UInt64 = 0
 
   public var body: Dqlite_Response.OneOf_Body? = nil
 
@@ -591,514 +641,586 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{6}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{4}\u{5}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{4}|\u{a}sends_heartbeats\0\u{c}U\u{4}\u{17}")
+
+  fileprivate class _StorageClass {
+    var _requestID: UInt64 = 0
+    var _sessionID: UInt64 = 0
+    var _timeoutMs: UInt64 = 0
+    var _window: UInt64 = 0
+    var _readConsistency: Dqlite_ReadConsistency = .default
+    var _maximumStalenessMs: UInt64 = 0
+    var _minimumCommitIndex: UInt64 = 0
+    var _exactlyOnceSession: UInt64 = 0
+    var _exactlyOnceSequence: UInt64 = 0
+    var _inTransaction: Bool = false
+    var _resolveAfter: UInt64 = 0
+    var _exactlyOnceAcknowledged: UInt64 = 0
+    var _sendsHeartbeats: Bool = false
+    var _body: Dqlite_Request.OneOf_Body?
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _requestID = source._requestID
+      _sessionID = source._sessionID
+      _timeoutMs = source._timeoutMs
+      _window = source._window
+      _readConsistency = source._readConsistency
+      _maximumStalenessMs = source._maximumStalenessMs
+      _minimumCommitIndex = source._minimumCommitIndex
+      _exactlyOnceSession = source._exactlyOnceSession
+      _exactlyOnceSequence = source._exactlyOnceSequence
+      _inTransaction = source._inTransaction
+      _resolveAfter = source._resolveAfter
+      _exactlyOnceAcknowledged = source._exactlyOnceAcknowledged
+      _sendsHeartbeats = source._sendsHeartbeats
+      _body = source._body
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.requestID) }()
-      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.sessionID) }()
-      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.timeoutMs) }()
-      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.window) }()
-      case 5: try { try decoder.decodeSingularEnumField(value: &self.readConsistency) }()
-      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.maximumStalenessMs) }()
-      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.minimumCommitIndex) }()
-      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.exactlyOnceSession) }()
-      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.exactlyOnceSequence) }()
-      case 10: try {
-        var v: Dqlite_CancelRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .cancel(let m) = current {v = m}
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularUInt64Field(value: &_storage._requestID) }()
+        case 2: try { try decoder.decodeSingularUInt64Field(value: &_storage._sessionID) }()
+        case 3: try { try decoder.decodeSingularUInt64Field(value: &_storage._timeoutMs) }()
+        case 4: try { try decoder.decodeSingularUInt64Field(value: &_storage._window) }()
+        case 5: try { try decoder.decodeSingularEnumField(value: &_storage._readConsistency) }()
+        case 6: try { try decoder.decodeSingularUInt64Field(value: &_storage._maximumStalenessMs) }()
+        case 7: try { try decoder.decodeSingularUInt64Field(value: &_storage._minimumCommitIndex) }()
+        case 8: try { try decoder.decodeSingularUInt64Field(value: &_storage._exactlyOnceSession) }()
+        case 9: try { try decoder.decodeSingularUInt64Field(value: &_storage._exactlyOnceSequence) }()
+        case 10: try {
+          var v: Dqlite_CancelRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .cancel(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .cancel(v)
+          }
+        }()
+        case 11: try {
+          var v: Dqlite_GrantRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .grant(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .grant(v)
+          }
+        }()
+        case 12: try {
+          var v: Dqlite_CloseSessionRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .closeSession(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .closeSession(v)
+          }
+        }()
+        case 13: try {
+          var v: Dqlite_BatchRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .batch(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .batch(v)
+          }
+        }()
+        case 14: try { try decoder.decodeSingularBoolField(value: &_storage._inTransaction) }()
+        case 19: try { try decoder.decodeSingularUInt64Field(value: &_storage._resolveAfter) }()
+        case 20: try {
+          var v: Dqlite_LeaderRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .leader(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .leader(v)
+          }
+        }()
+        case 21: try {
+          var v: Dqlite_ClientRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .client(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .client(v)
+          }
+        }()
+        case 22: try {
+          var v: Dqlite_HeartbeatRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .heartbeat(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .heartbeat(v)
+          }
+        }()
+        case 23: try {
+          var v: Dqlite_OpenRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .open(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .open(v)
+          }
+        }()
+        case 24: try {
+          var v: Dqlite_PrepareRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .prepare(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .prepare(v)
+          }
+        }()
+        case 25: try {
+          var v: Dqlite_ExecRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .exec(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .exec(v)
+          }
+        }()
+        case 26: try {
+          var v: Dqlite_QueryRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .query(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .query(v)
+          }
+        }()
+        case 27: try {
+          var v: Dqlite_FinalizeRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .finalize(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .finalize(v)
+          }
+        }()
+        case 28: try {
+          var v: Dqlite_ExecSQLRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .execSql(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .execSql(v)
+          }
+        }()
+        case 29: try {
+          var v: Dqlite_QuerySQLRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .querySql(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .querySql(v)
+          }
+        }()
+        case 30: try {
+          var v: Dqlite_InterruptRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .interrupt(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .interrupt(v)
+          }
+        }()
+        case 31: try {
+          var v: Dqlite_ConnectRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .connect(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .connect(v)
+          }
+        }()
+        case 32: try {
+          var v: Dqlite_AddRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .add(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .add(v)
+          }
+        }()
+        case 33: try {
+          var v: Dqlite_AssignRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .assign(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .assign(v)
+          }
+        }()
+        case 34: try {
+          var v: Dqlite_RemoveRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .remove(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .remove(v)
+          }
+        }()
+        case 35: try {
+          var v: Dqlite_DumpRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .dump(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .dump(v)
+          }
+        }()
+        case 36: try {
+          var v: Dqlite_ClusterRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .cluster(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .cluster(v)
+          }
+        }()
+        case 37: try {
+          var v: Dqlite_TransferRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .transfer(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .transfer(v)
+          }
+        }()
+        case 38: try {
+          var v: Dqlite_DescribeRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .describe(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .describe(v)
+          }
+        }()
+        case 39: try {
+          var v: Dqlite_WeightRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .weight(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .weight(v)
+          }
+        }()
+        case 276: try { try decoder.decodeSingularUInt64Field(value: &_storage._exactlyOnceAcknowledged) }()
+        case 300: try {
+          var v: Dqlite_DeleteDatabaseRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .deleteDatabase(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .deleteDatabase(v)
+          }
+        }()
+        case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
+        default: break
         }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .cancel(v)
-        }
-      }()
-      case 11: try {
-        var v: Dqlite_GrantRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .grant(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .grant(v)
-        }
-      }()
-      case 12: try {
-        var v: Dqlite_CloseSessionRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .closeSession(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .closeSession(v)
-        }
-      }()
-      case 13: try {
-        var v: Dqlite_BatchRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .batch(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .batch(v)
-        }
-      }()
-      case 14: try { try decoder.decodeSingularBoolField(value: &self.inTransaction) }()
-      case 20: try {
-        var v: Dqlite_LeaderRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .leader(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .leader(v)
-        }
-      }()
-      case 21: try {
-        var v: Dqlite_ClientRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .client(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .client(v)
-        }
-      }()
-      case 22: try {
-        var v: Dqlite_HeartbeatRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .heartbeat(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .heartbeat(v)
-        }
-      }()
-      case 23: try {
-        var v: Dqlite_OpenRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .open(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .open(v)
-        }
-      }()
-      case 24: try {
-        var v: Dqlite_PrepareRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .prepare(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .prepare(v)
-        }
-      }()
-      case 25: try {
-        var v: Dqlite_ExecRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .exec(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .exec(v)
-        }
-      }()
-      case 26: try {
-        var v: Dqlite_QueryRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .query(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .query(v)
-        }
-      }()
-      case 27: try {
-        var v: Dqlite_FinalizeRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .finalize(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .finalize(v)
-        }
-      }()
-      case 28: try {
-        var v: Dqlite_ExecSQLRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .execSql(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .execSql(v)
-        }
-      }()
-      case 29: try {
-        var v: Dqlite_QuerySQLRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .querySql(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .querySql(v)
-        }
-      }()
-      case 30: try {
-        var v: Dqlite_InterruptRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .interrupt(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .interrupt(v)
-        }
-      }()
-      case 31: try {
-        var v: Dqlite_ConnectRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .connect(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .connect(v)
-        }
-      }()
-      case 32: try {
-        var v: Dqlite_AddRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .add(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .add(v)
-        }
-      }()
-      case 33: try {
-        var v: Dqlite_AssignRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .assign(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .assign(v)
-        }
-      }()
-      case 34: try {
-        var v: Dqlite_RemoveRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .remove(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .remove(v)
-        }
-      }()
-      case 35: try {
-        var v: Dqlite_DumpRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .dump(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .dump(v)
-        }
-      }()
-      case 36: try {
-        var v: Dqlite_ClusterRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .cluster(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .cluster(v)
-        }
-      }()
-      case 37: try {
-        var v: Dqlite_TransferRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .transfer(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .transfer(v)
-        }
-      }()
-      case 38: try {
-        var v: Dqlite_DescribeRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .describe(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .describe(v)
-        }
-      }()
-      case 39: try {
-        var v: Dqlite_WeightRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .weight(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .weight(v)
-        }
-      }()
-      case 276: try { try decoder.decodeSingularUInt64Field(value: &self.exactlyOnceAcknowledged) }()
-      case 300: try {
-        var v: Dqlite_DeleteDatabaseRequest?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .deleteDatabase(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .deleteDatabase(v)
-        }
-      }()
-      default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if self.requestID != 0 {
-      try visitor.visitSingularUInt64Field(value: self.requestID, fieldNumber: 1)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if _storage._requestID != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._requestID, fieldNumber: 1)
+      }
+      if _storage._sessionID != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._sessionID, fieldNumber: 2)
+      }
+      if _storage._timeoutMs != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._timeoutMs, fieldNumber: 3)
+      }
+      if _storage._window != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._window, fieldNumber: 4)
+      }
+      if _storage._readConsistency != .default {
+        try visitor.visitSingularEnumField(value: _storage._readConsistency, fieldNumber: 5)
+      }
+      if _storage._maximumStalenessMs != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._maximumStalenessMs, fieldNumber: 6)
+      }
+      if _storage._minimumCommitIndex != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._minimumCommitIndex, fieldNumber: 7)
+      }
+      if _storage._exactlyOnceSession != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._exactlyOnceSession, fieldNumber: 8)
+      }
+      if _storage._exactlyOnceSequence != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._exactlyOnceSequence, fieldNumber: 9)
+      }
+      switch _storage._body {
+      case .cancel?: try {
+        guard case .cancel(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+      }()
+      case .grant?: try {
+        guard case .grant(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
+      }()
+      case .closeSession?: try {
+        guard case .closeSession(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
+      }()
+      case .batch?: try {
+        guard case .batch(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+      }()
+      default: break
+      }
+      if _storage._inTransaction != false {
+        try visitor.visitSingularBoolField(value: _storage._inTransaction, fieldNumber: 14)
+      }
+      if _storage._resolveAfter != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._resolveAfter, fieldNumber: 19)
+      }
+      switch _storage._body {
+      case .leader?: try {
+        guard case .leader(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
+      }()
+      case .client?: try {
+        guard case .client(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 21)
+      }()
+      case .heartbeat?: try {
+        guard case .heartbeat(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 22)
+      }()
+      case .open?: try {
+        guard case .open(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 23)
+      }()
+      case .prepare?: try {
+        guard case .prepare(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 24)
+      }()
+      case .exec?: try {
+        guard case .exec(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 25)
+      }()
+      case .query?: try {
+        guard case .query(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 26)
+      }()
+      case .finalize?: try {
+        guard case .finalize(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 27)
+      }()
+      case .execSql?: try {
+        guard case .execSql(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 28)
+      }()
+      case .querySql?: try {
+        guard case .querySql(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 29)
+      }()
+      case .interrupt?: try {
+        guard case .interrupt(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 30)
+      }()
+      case .connect?: try {
+        guard case .connect(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 31)
+      }()
+      case .add?: try {
+        guard case .add(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 32)
+      }()
+      case .assign?: try {
+        guard case .assign(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 33)
+      }()
+      case .remove?: try {
+        guard case .remove(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 34)
+      }()
+      case .dump?: try {
+        guard case .dump(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 35)
+      }()
+      case .cluster?: try {
+        guard case .cluster(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 36)
+      }()
+      case .transfer?: try {
+        guard case .transfer(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 37)
+      }()
+      case .describe?: try {
+        guard case .describe(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 38)
+      }()
+      case .weight?: try {
+        guard case .weight(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 39)
+      }()
+      default: break
+      }
+      if _storage._exactlyOnceAcknowledged != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._exactlyOnceAcknowledged, fieldNumber: 276)
+      }
+      try { if case .deleteDatabase(let v)? = _storage._body {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 300)
+      } }()
+      if _storage._sendsHeartbeats != false {
+        try visitor.visitSingularBoolField(value: _storage._sendsHeartbeats, fieldNumber: 1000)
+      }
     }
-    if self.sessionID != 0 {
-      try visitor.visitSingularUInt64Field(value: self.sessionID, fieldNumber: 2)
-    }
-    if self.timeoutMs != 0 {
-      try visitor.visitSingularUInt64Field(value: self.timeoutMs, fieldNumber: 3)
-    }
-    if self.window != 0 {
-      try visitor.visitSingularUInt64Field(value: self.window, fieldNumber: 4)
-    }
-    if self.readConsistency != .default {
-      try visitor.visitSingularEnumField(value: self.readConsistency, fieldNumber: 5)
-    }
-    if self.maximumStalenessMs != 0 {
-      try visitor.visitSingularUInt64Field(value: self.maximumStalenessMs, fieldNumber: 6)
-    }
-    if self.minimumCommitIndex != 0 {
-      try visitor.visitSingularUInt64Field(value: self.minimumCommitIndex, fieldNumber: 7)
-    }
-    if self.exactlyOnceSession != 0 {
-      try visitor.visitSingularUInt64Field(value: self.exactlyOnceSession, fieldNumber: 8)
-    }
-    if self.exactlyOnceSequence != 0 {
-      try visitor.visitSingularUInt64Field(value: self.exactlyOnceSequence, fieldNumber: 9)
-    }
-    switch self.body {
-    case .cancel?: try {
-      guard case .cancel(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
-    }()
-    case .grant?: try {
-      guard case .grant(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
-    }()
-    case .closeSession?: try {
-      guard case .closeSession(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
-    }()
-    case .batch?: try {
-      guard case .batch(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
-    }()
-    default: break
-    }
-    if self.inTransaction != false {
-      try visitor.visitSingularBoolField(value: self.inTransaction, fieldNumber: 14)
-    }
-    switch self.body {
-    case .leader?: try {
-      guard case .leader(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
-    }()
-    case .client?: try {
-      guard case .client(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 21)
-    }()
-    case .heartbeat?: try {
-      guard case .heartbeat(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 22)
-    }()
-    case .open?: try {
-      guard case .open(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 23)
-    }()
-    case .prepare?: try {
-      guard case .prepare(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 24)
-    }()
-    case .exec?: try {
-      guard case .exec(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 25)
-    }()
-    case .query?: try {
-      guard case .query(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 26)
-    }()
-    case .finalize?: try {
-      guard case .finalize(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 27)
-    }()
-    case .execSql?: try {
-      guard case .execSql(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 28)
-    }()
-    case .querySql?: try {
-      guard case .querySql(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 29)
-    }()
-    case .interrupt?: try {
-      guard case .interrupt(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 30)
-    }()
-    case .connect?: try {
-      guard case .connect(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 31)
-    }()
-    case .add?: try {
-      guard case .add(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 32)
-    }()
-    case .assign?: try {
-      guard case .assign(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 33)
-    }()
-    case .remove?: try {
-      guard case .remove(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 34)
-    }()
-    case .dump?: try {
-      guard case .dump(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 35)
-    }()
-    case .cluster?: try {
-      guard case .cluster(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 36)
-    }()
-    case .transfer?: try {
-      guard case .transfer(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 37)
-    }()
-    case .describe?: try {
-      guard case .describe(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 38)
-    }()
-    case .weight?: try {
-      guard case .weight(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 39)
-    }()
-    default: break
-    }
-    if self.exactlyOnceAcknowledged != 0 {
-      try visitor.visitSingularUInt64Field(value: self.exactlyOnceAcknowledged, fieldNumber: 276)
-    }
-    try { if case .deleteDatabase(let v)? = self.body {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 300)
-    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_Request, rhs: Dqlite_Request) -> Bool {
-    if lhs.requestID != rhs.requestID {return false}
-    if lhs.sessionID != rhs.sessionID {return false}
-    if lhs.timeoutMs != rhs.timeoutMs {return false}
-    if lhs.window != rhs.window {return false}
-    if lhs.readConsistency != rhs.readConsistency {return false}
-    if lhs.maximumStalenessMs != rhs.maximumStalenessMs {return false}
-    if lhs.minimumCommitIndex != rhs.minimumCommitIndex {return false}
-    if lhs.exactlyOnceSession != rhs.exactlyOnceSession {return false}
-    if lhs.exactlyOnceSequence != rhs.exactlyOnceSequence {return false}
-    if lhs.inTransaction != rhs.inTransaction {return false}
-    if lhs.exactlyOnceAcknowledged != rhs.exactlyOnceAcknowledged {return false}
-    if lhs.body != rhs.body {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._requestID != rhs_storage._requestID {return false}
+        if _storage._sessionID != rhs_storage._sessionID {return false}
+        if _storage._timeoutMs != rhs_storage._timeoutMs {return false}
+        if _storage._window != rhs_storage._window {return false}
+        if _storage._readConsistency != rhs_storage._readConsistency {return false}
+        if _storage._maximumStalenessMs != rhs_storage._maximumStalenessMs {return false}
+        if _storage._minimumCommitIndex != rhs_storage._minimumCommitIndex {return false}
+        if _storage._exactlyOnceSession != rhs_storage._exactlyOnceSession {return false}
+        if _storage._exactlyOnceSequence != rhs_storage._exactlyOnceSequence {return false}
+        if _storage._inTransaction != rhs_storage._inTransaction {return false}
+        if _storage._resolveAfter != rhs_storage._resolveAfter {return false}
+        if _storage._exactlyOnceAcknowledged != rhs_storage._exactlyOnceAcknowledged {return false}
+        if _storage._sendsHeartbeats != rhs_storage._sendsHeartbeats {return false}
+        if _storage._body != rhs_storage._body {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1225,7 +1347,7 @@ nonisolated extension Dqlite_BatchRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Response"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{2}\u{7}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{c}T\u{4}\u{18}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{c}T\u{4}\u{18}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1236,6 +1358,7 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.requestID) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.commitIndex) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.more) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.appliedIndex) }()
       case 10: try {
         var v: Dqlite_BlockedResponse?
         var hadOneofValue = false
@@ -1424,6 +1547,9 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.more != false {
       try visitor.visitSingularBoolField(value: self.more, fieldNumber: 3)
     }
+    if self.appliedIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.appliedIndex, fieldNumber: 4)
+    }
     switch self.body {
     case .blocked?: try {
       guard case .blocked(let v)? = self.body else { preconditionFailure() }
@@ -1486,6 +1612,7 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.requestID != rhs.requestID {return false}
     if lhs.commitIndex != rhs.commitIndex {return false}
     if lhs.more != rhs.more {return false}
+    if lhs.appliedIndex != rhs.appliedIndex {return false}
     if lhs.body != rhs.body {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

@@ -722,10 +722,23 @@ struct  Dqlite__DatabaseResponse
    * ID of the database on this connection. Always zero, because a connection or session has only one database.
    */
   uint32_t database_id;
+  /*
+   * Number of a new session for exactly-once writes to this database. It is valid while the node remains the leader.
+   * Zero if the node is not the leader, or if the cluster does not have version 3.
+   */
+  uint64_t exactly_once_session;
+  /*
+   * Random part of the cluster's ID, if there is an exactly-once session. Only that cluster can resolve its writes.
+   */
+  uint64_t cluster_number;
+  /*
+   * Longest time between two heartbeats in milliseconds. Zero if the node ignores heartbeats.
+   */
+  uint64_t heartbeat_interval_ms;
 };
 #define DQLITE__DATABASE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__database_response__descriptor) \
-    , 0 }
+    , 0, 0, 0, 0 }
 
 
 /*

@@ -128,12 +128,11 @@ struct  Dqlite__Request
    */
   uint64_t minimum_commit_index;
   /*
-   * Reserved for exactly-once writes: the registered session of the write. Nodes do not support this field yet, so it
-   * must be zero.
+   * For an exactly-once write: the number from the DatabaseResponse. Zero for all other requests.
    */
   uint64_t exactly_once_session;
   /*
-   * Reserved for exactly-once writes: the number of the write in that session, starting at 1.
+   * For an exactly-once write: a number other than zero that no other write of that exactly-once session has.
    */
   uint64_t exactly_once_sequence;
   /*
@@ -142,10 +141,19 @@ struct  Dqlite__Request
    */
   protobuf_c_boolean in_transaction;
   /*
-   * Reserved for exactly-once writes: the client has received the results of all writes up to this number, so the node
-   * may forget them. Zero means none.
+   * If this is not zero, the node runs nothing, and returns the response of an earlier exactly-once write. The value
+   * is an `applied_index` that the client had received before it sent that write.
+   */
+  uint64_t resolve_after;
+  /*
+   * Ignored.
    */
   uint64_t exactly_once_acknowledged;
+  /*
+   * The client sends heartbeats until the next request of this session. If they stop while the session has or awaits
+   * the write lock, the node closes the connection.
+   */
+  protobuf_c_boolean sends_heartbeats;
   Dqlite__Request__BodyCase body_case;
   union {
     /*
@@ -189,7 +197,7 @@ struct  Dqlite__Request
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*
@@ -215,7 +223,8 @@ struct  Dqlite__GrantRequest
 {
   ProtobufCMessage base;
   /*
-   * ID of the request that returns the result. The node ignores the ID of a request that has already finished.
+   * ID of the request that returns the result. The node ignores the ID of a request that has already finished. Zero
+   * makes this message a heartbeat.
    */
   uint64_t request_id;
   /*
@@ -300,6 +309,11 @@ struct  Dqlite__Response
    * recognize the last response.
    */
   protobuf_c_boolean more;
+  /*
+   * Index of a log entry that is committed, or zero. Nodes set it in the responses to LeaderRequest, OpenRequest, and
+   * exactly-once writes.
+   */
+  uint64_t applied_index;
   Dqlite__Response__BodyCase body_case;
   union {
     /*
@@ -325,7 +339,7 @@ struct  Dqlite__Response
 };
 #define DQLITE__RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__response__descriptor) \
-    , 0, 0, 0, DQLITE__RESPONSE__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__RESPONSE__BODY__NOT_SET, {0} }
 
 
 /*

@@ -169,7 +169,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
             database.begin(framing)
             return database.session.run(
                 kind, revision: revision, request: RequestBody(buffer: request.frame.body),
-                timeout: nil, requiresTransaction: false, isCurrent: false, sink: database)
+                context: RequestContext(), sink: database)
         }
         let message: any RequestMessage
         do throws(WireError) {

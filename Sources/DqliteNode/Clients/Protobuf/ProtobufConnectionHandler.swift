@@ -1,6 +1,7 @@
 import DqliteEngine
 import DqliteFraming
 import DqliteProtocol
+import DqliteRaft
 import DqliteWire
 import Logging
 import NIOCore
@@ -28,6 +29,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private var sinks: [Machine.Slot: ResultSink] = [:]
     /// The IDs of the requests that are waiting for the freshness check, by slot.
     private var unconfirmed: [Machine.Slot: UInt64] = [:]
+    private var silence = SilenceWatch()
     private var timer: (deadline: NIODeadline, task: Scheduled<Void>)?
     /// The last response that was ready immediately. The next one reuses its memory.
     private var response = ByteBuffer()
@@ -73,6 +75,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard self.context != nil else { return }
+        self.silence.noteSignOfLife()
         self.received.receive(self.unwrapInboundIn(data))
         self.proceed(context: context)
         guard self.context != nil, !self.updateMemory() else { return }
@@ -97,6 +100,8 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
+        // The node reads no heartbeats while it cannot write.
+        if context.channel.isWritable { self.silence.noteSignOfLife() }
         self.proceed(context: context)
         self.flushIfNeeded()
         context.fireChannelWritabilityChanged()
@@ -201,6 +206,11 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
 
     private func run(_ job: Machine.Job, in slot: Machine.Slot) {
         guard let kind = job.envelope.kind else { return self.finish(slot, with: EngineError.unknownRequest.response) }
+        if case .session(let id) = slot {
+            self.silence.note(
+                session: id, sendsHeartbeats: job.envelope.header.sendsHeartbeats && kind != .closeSession)
+            self.scheduleSilenceCheck()
+        }
         self.logger.trace("Request", metadata: ["dqlite.request": "\(kind)"])
         if kind == .closeSession { return self.closeSession(in: slot) }
         guard kind.message.needsDatabase else {
@@ -218,7 +228,8 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             self.finish(slot, with: EngineError.isReceiving.response)
             return self.close()
         }
-        sink.begin(.protobuf(requestID: job.id), window: job.window)
+        let applied = job.envelope.header.exactlyOnceSession == 0 ? 0 : self.node.cluster.appliedIndex.rawValue
+        sink.begin(.protobuf(requestID: job.id, appliedIndex: applied), window: job.window)
         guard case .stale(let bound) = job.envelope.consistency, let eventLoop = self.context?.eventLoop else {
             return self.start(job, kind, sink, in: slot)
         }
@@ -245,22 +256,19 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     }
 
     private func start(_ job: Machine.Job, _ kind: RequestKind, _ sink: ResultSink, in slot: Machine.Slot) {
-        let isCurrent = job.envelope.consistency != .linearizable
-        let requiresTransaction = job.envelope.header.inTransaction
-        if !requiresTransaction,
+        var context = RequestContext(job.envelope.header, timeout: nil)
+        if !context.requiresTransaction, context.write == nil,
             sink.session.run(
-                kind, job.envelope.body, .protobuf(requestID: job.id), window: job.window, isCurrent: isCurrent,
-                response: &self.response)
+                kind, job.envelope.body, .protobuf(requestID: job.id), window: job.window,
+                isCurrent: context.isCurrent, response: &self.response)
         {
             self.context?.write(NIOAny(self.response), promise: nil)
             return self.finished(job, in: slot, isFailure: false)
         }
         let now = self.context?.eventLoop.now ?? .now()
-        let timeout = job.deadline.map { Duration.nanoseconds(($0 - now).nanoseconds) }
+        context.timeout = job.deadline.map { max(.nanoseconds(($0 - now).nanoseconds), .zero) }
         sink.session.run(
-            kind, revision: 0, request: RequestBody(buffer: job.envelope.body),
-            timeout: timeout.map { max($0, .zero) }, requiresTransaction: requiresTransaction, isCurrent: isCurrent,
-            sink: sink)
+            kind, revision: 0, request: RequestBody(buffer: job.envelope.body), context: context, sink: sink)
     }
 
     private func runDetached(_ job: Machine.Job) {
@@ -360,9 +368,10 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         let slot = session == 0 ? Machine.Slot.stateless(0) : .session(session)
         do throws(EngineError) {
             guard self.sinks[slot] == nil, session != 0 || self.database == nil else { throw .databaseIsOpen }
-            _ = try self.sink(of: slot, database: name, envelope.consistency)
+            var response = self.node.opened(try self.sink(of: slot, database: name, envelope.consistency).session)
+            response.heartbeatIntervalMilliseconds = UInt64(SilenceWatch.heartbeatInterval.nanoseconds / 1_000_000)
             if session == 0 { self.database = name }
-            return .database(DatabaseResponse())
+            return .database(response)
         } catch {
             return error.response
         }
@@ -395,7 +404,9 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         }
         context.write(output.bytes, counted: output.counted, in: self.budget)
         switch output.kind {
-        case .part, .blocked: context.flush()
+        case .part, .blocked:
+            if let (next, slot) = self.machine.streams(in: slot) { self.run(next, in: slot) }
+            context.flush()
         case .end, .failure:
             self.finished(job, in: slot, isFailure: output.kind == .failure)
             self.scheduleFlush()
@@ -419,6 +430,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         self.isStarting = true
         while let slot = self.freeSlots.popLast() {
             let keepsSession = self.sinks[slot] != nil
+            if !keepsSession, case .session(let id) = slot { self.silence.note(session: id, sendsHeartbeats: false) }
             if let next = self.machine.finished(slot, keepsSession: keepsSession) { self.run(next, in: slot) }
         }
         self.isStarting = false
@@ -435,7 +447,12 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private func write(_ response: Response.Body, requestID: UInt64) {
         guard let context = self.context else { return }
         var buffer = context.channel.allocator.buffer(capacity: 64)
-        buffer.writeEnvelope(Response(requestID: requestID, body: self.node.namingLeader(in: response)))
+        var envelope = Response(requestID: requestID, body: self.node.namingLeader(in: response))
+        switch response {
+        case .server, .database: envelope.appliedIndex = self.node.cluster.appliedIndex.rawValue
+        default: break
+        }
+        buffer.writeEnvelope(envelope)
         context.write(self.wrapOutboundOut(buffer), promise: nil)
         self.needsFlush = true
     }
@@ -472,6 +489,29 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         guard let context = self.context else { return }
         self.abandon()
         context.closeAfterWrites()
+    }
+
+    // MARK: Heartbeats
+
+    private func scheduleSilenceCheck() {
+        guard !self.silence.sessions.isEmpty, !self.silence.isScheduled, let eventLoop = self.context?.eventLoop else {
+            return
+        }
+        self.silence.isScheduled = true
+        let bound = NIOLoopBound(self, eventLoop: eventLoop)
+        eventLoop.scheduleTask(in: SilenceWatch.checkInterval) { bound.value.checkSilence() }
+    }
+
+    private func checkSilence() {
+        self.silence.isScheduled = false
+        guard self.silence.check(), let context = self.context,
+            self.silence.sessions.contains(where: { self.sinks[.session($0)]?.session.wantsWriteLock == true })
+        else { return self.scheduleSilenceCheck() }
+        self.logger.warning(
+            "Rolled back the transactions of a client that has stopped responding",
+            metadata: ["client.address": "\(context.remoteAddress?.description ?? "")"])
+        self.abandon()
+        context.close(promise: nil)
     }
 
     // MARK: Deadlines

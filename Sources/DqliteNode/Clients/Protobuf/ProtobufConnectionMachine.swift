@@ -53,8 +53,7 @@ struct ProtobufConnectionMachine {
 
     private var jobs: [UInt64: Job] = [:]
     private var sessions: [UInt64: Session] = [:]
-    private var statelessWaiting = CircularBuffer<UInt64>()
-    private var statelessRunning: [UInt64?] = []
+    private var stateless: StatelessSlots
     /// The size of the requests that have no response yet, in bytes.
     private(set) var pendingBytes = 0
     private let limits: DqliteNodeConfiguration.Limits
@@ -62,6 +61,7 @@ struct ProtobufConnectionMachine {
 
     init(limits: DqliteNodeConfiguration.Limits) {
         self.limits = limits
+        self.stateless = StatelessSlots(limit: limits.statelessRequestsPerConnection)
     }
 
     /// Whether the connection can be closed after ``drain()``.
@@ -103,20 +103,11 @@ struct ProtobufConnectionMachine {
         case .some(let kind) where kind.message.needsDatabase: break
         default: return .detach(self.add(job, .detached))
         }
-        guard let number = self.freeStatelessSlot() else {
-            self.statelessWaiting.append(job.id)
+        guard let number = self.stateless.add(job.id, isWrite: job.envelope.isWrite) else {
             _ = self.add(job, .waiting)
             return .wait
         }
-        self.statelessRunning[number] = job.id
         return .run(self.add(job, .running(.stateless(number))), .stateless(number))
-    }
-
-    private mutating func freeStatelessSlot() -> Int? {
-        if let number = self.statelessRunning.firstIndex(of: nil) { return number }
-        guard self.statelessRunning.count < self.limits.statelessRequestsPerConnection else { return nil }
-        self.statelessRunning.append(nil)
-        return self.statelessRunning.count - 1
     }
 
     private mutating func admit(_ job: Job) -> Admission {
@@ -144,7 +135,7 @@ struct ProtobufConnectionMachine {
     func job(in slot: Slot) -> Job? {
         switch slot {
         case .session(let id): self.sessions[id]?.running.flatMap { self.jobs[$0] }
-        case .stateless(let index): self.statelessRunning[index].flatMap { self.jobs[$0] }
+        case .stateless(let index): self.stateless[index].flatMap { self.jobs[$0] }
         }
     }
 
@@ -167,11 +158,16 @@ struct ProtobufConnectionMachine {
             self.sessions[id]!.running = next
             if next == nil, !keepsSession { self.sessions[id] = nil }
             return next.map { self.start($0, in: slot) }
-        case .stateless(let index):
-            let next = self.statelessWaiting.popFirst()
-            self.statelessRunning[index] = next
-            return next.map { self.start($0, in: slot) }
+        case .stateless(let index): return self.stateless.finish(index).map { self.start($0, in: slot) }
         }
+    }
+
+    /// Records that the result in a slot may have to wait for its reader.
+    ///
+    /// - Returns: A request that no longer waits for that result, and the slot in which it now runs.
+    mutating func streams(in slot: Slot) -> (Job, Slot)? {
+        guard case .stateless(let index) = slot, let (id, other) = self.stateless.giveUpTurn(index) else { return nil }
+        return (self.start(id, in: .stateless(other)), .stateless(other))
     }
 
     private mutating func start(_ id: UInt64, in slot: Slot) -> Job {
@@ -207,7 +203,7 @@ struct ProtobufConnectionMachine {
         case .waiting:
             self.forget(job)
             if job.envelope.sessionID == 0 {
-                self.statelessWaiting.removeAll { $0 == id }
+                self.stateless.removeWaiting(id)
             } else {
                 self.sessions[job.envelope.sessionID]!.waiting.removeAll { $0 == id }
             }

@@ -45,6 +45,12 @@ struct RequestEnvelope: Sendable {
     /// The kind of the body, or `nil` if this node does not know it.
     var kind: RequestKind? { self.header.kind }
 
+    /// Whether the request is likely to need the write lock. Queries rarely do, unless they are marked as writes.
+    var isWrite: Bool {
+        self.header.resolveAfter == 0
+            && (self.kind == .exec || self.kind == .execSQL || self.header.exactlyOnceSession != 0)
+    }
+
     /// The time limit, or `nil` if there is none.
     var timeout: Duration? {
         let milliseconds = self.header.timeoutMilliseconds
@@ -82,9 +88,11 @@ struct RequestEnvelope: Sendable {
         if self.header.minimumCommitIndex != 0 {
             return "this node does not support commit indexes yet: minimum_commit_index must be zero"
         }
-        if self.header.exactlyOnceSession != 0 || self.header.exactlyOnceSequence != 0 {
-            return "this node does not support exactly-once sessions yet: "
-                + "exactly_once_session and exactly_once_sequence must be zero"
+        let (session, sequence) = (self.header.exactlyOnceSession, self.header.exactlyOnceSequence)
+        if session != 0 || sequence != 0 || self.header.resolveAfter != 0,
+            session == 0 || sequence == 0 || self.kind?.message.canBeInterrupted != true
+        {
+            return "an exactly-once write must be a statement, with both exactly_once_session and exactly_once_sequence"
         }
         if self.kind == .batch { return "this node does not support batches yet" }
         return nil

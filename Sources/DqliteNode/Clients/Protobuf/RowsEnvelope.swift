@@ -6,13 +6,16 @@ import NIOCore
 /// of the body.
 struct RowsEnvelope {
     let requestID: UInt64
+    /// The `applied_index` of the envelope, or zero to omit it.
+    var appliedIndex: UInt64 = 0
 
-    /// The number of bytes to keep free in front of a body: 5 for each of the two lengths, 11 for the request ID, 2 for
-    /// the key of the body, and 1 spare byte.
-    static let headroom = 24
+    /// The number of bytes to keep free in front of a body: 5 for each of the two lengths, 11 each for the request ID and
+    /// the index, 2 for the key of the body, and 6 spare bytes.
+    static let headroom = 40
 
     private func innerSize(bodySize: Int) -> Int {
         varintSize(UInt64(Response.ProtobufKey.requestID)) + varintSize(self.requestID)
+            + (self.appliedIndex == 0 ? 0 : 1 + varintSize(self.appliedIndex))
             + varintSize(UInt64(Response.ProtobufKey.rows)) + lengthDelimitedSize(bodySize)
     }
 
@@ -37,6 +40,7 @@ struct RowsEnvelope {
             var writer = ProtobufWriter(UnsafeMutableRawBufferPointer(rebasing: memory[start..<Self.headroom]))
             writer.varint(UInt64(inner))
             writer.varint(self.requestID, key: Response.ProtobufKey.requestID)
+            if self.appliedIndex != 0 { writer.varint(self.appliedIndex, key: Response.ProtobufKey.appliedIndex) }
             writer.varint(UInt64(bodySize), key: Response.ProtobufKey.rows)
         }
         buffer.moveReaderIndex(forwardBy: start)

@@ -6,6 +6,13 @@ public import DqliteWire
 public struct DatabaseResponse: Hashable, Sendable {
     /// ID of the database on this connection. Always zero, because a connection or session has only one database.
     public var databaseID: UInt32
+    /// Number of a new session for exactly-once writes to this database. It is valid while the node remains the leader.
+    /// Zero if the node is not the leader, or if the cluster does not have version 3.
+    public var exactlyOnceSession: UInt64 = 0
+    /// Random part of the cluster's ID, if there is an exactly-once session. Only that cluster can resolve its writes.
+    public var clusterNumber: UInt64 = 0
+    /// Longest time between two heartbeats in milliseconds. Zero if the node ignores heartbeats.
+    public var heartbeatIntervalMilliseconds: UInt64 = 0
 
     @inlinable
     public init(databaseID: UInt32 = 0) {
@@ -25,7 +32,16 @@ extension DatabaseResponse: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        8
+        if self.exactlyOnceSession != 0 {
+            throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.exactlyOnceSession")
+        }
+        if self.clusterNumber != 0 {
+            throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.clusterNumber")
+        }
+        if self.heartbeatIntervalMilliseconds != 0 {
+            throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.heartbeatIntervalMilliseconds")
+        }
+        return 8
     }
 
     @inlinable
@@ -38,6 +54,18 @@ extension DatabaseResponse: DqliteMessage {
     public init(dqlite reader: inout WordReader, revision: UInt8) throws(WireError) {
         self.databaseID = try reader.half()
         try reader.skip(4)
+        self.exactlyOnceSession = 0
+        self.clusterNumber = 0
+        self.heartbeatIntervalMilliseconds = 0
+    }
+
+    @inlinable
+    public func reduced(to revision: UInt8) -> Self {
+        var message = self
+        message.exactlyOnceSession = 0
+        message.clusterNumber = 0
+        message.heartbeatIntervalMilliseconds = 0
+        return message
     }
 }
 
@@ -48,12 +76,20 @@ extension DatabaseResponse: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         if self.databaseID != 0 { size &+= 1 &+ varintSize(UInt64(self.databaseID)) }
+        if self.exactlyOnceSession != 0 { size &+= 1 &+ varintSize(self.exactlyOnceSession) }
+        if self.clusterNumber != 0 { size &+= 1 &+ varintSize(self.clusterNumber) }
+        if self.heartbeatIntervalMilliseconds != 0 { size &+= 1 &+ varintSize(self.heartbeatIntervalMilliseconds) }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.databaseID != 0 { writer.varint(UInt64(self.databaseID), key: ProtobufKey.databaseID) }
+        if self.exactlyOnceSession != 0 { writer.varint(self.exactlyOnceSession, key: ProtobufKey.exactlyOnceSession) }
+        if self.clusterNumber != 0 { writer.varint(self.clusterNumber, key: ProtobufKey.clusterNumber) }
+        if self.heartbeatIntervalMilliseconds != 0 {
+            writer.varint(self.heartbeatIntervalMilliseconds, key: ProtobufKey.heartbeatIntervalMilliseconds)
+        }
     }
 
     @inlinable
@@ -62,6 +98,9 @@ extension DatabaseResponse: ProtobufMessage {
         while let key = try reader.nextKey() {
             switch key {
             case ProtobufKey.databaseID: self.databaseID = UInt32(truncatingIfNeeded: try reader.varint())
+            case ProtobufKey.exactlyOnceSession: self.exactlyOnceSession = try reader.varint()
+            case ProtobufKey.clusterNumber: self.clusterNumber = try reader.varint()
+            case ProtobufKey.heartbeatIntervalMilliseconds: self.heartbeatIntervalMilliseconds = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -72,5 +111,8 @@ extension DatabaseResponse {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var databaseID: UInt32 { 8 }
+        @inlinable public static var exactlyOnceSession: UInt32 { 16 }
+        @inlinable public static var clusterNumber: UInt32 { 24 }
+        @inlinable public static var heartbeatIntervalMilliseconds: UInt32 { 32 }
     }
 }

@@ -2,7 +2,7 @@
 
 public import DqliteWire
 
-/// The pages that one or more transactions changed. This is the only command in use.
+/// The pages that one or more transactions changed.
 public struct FramesCommand: Hashable, Sendable {
     /// Name of the database.
     public var name: String

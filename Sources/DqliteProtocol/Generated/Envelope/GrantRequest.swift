@@ -4,7 +4,8 @@ public import DqliteWire
 
 /// Allows the node to send more of a result.
 public struct GrantRequest: Hashable, Sendable {
-    /// ID of the request that returns the result. The node ignores the ID of a request that has already finished.
+    /// ID of the request that returns the result. The node ignores the ID of a request that has already finished. Zero
+    /// makes this message a heartbeat.
     public var requestID: UInt64
     /// Number of bytes to add to the request's `window`.
     public var bytes: UInt64

@@ -88,17 +88,21 @@ public struct Request: Hashable, Sendable {
     /// Reserved for reading your own writes on another node: the read waits until the node has applied this commit
     /// index. Nodes do not support this field yet, so it must be zero.
     public var minimumCommitIndex: UInt64
-    /// Reserved for exactly-once writes: the registered session of the write. Nodes do not support this field yet, so
-    /// it must be zero.
+    /// For an exactly-once write: the number from the DatabaseResponse. Zero for all other requests.
     public var exactlyOnceSession: UInt64
-    /// Reserved for exactly-once writes: the number of the write in that session, starting at 1.
+    /// For an exactly-once write: a number other than zero that no other write of that exactly-once session has.
     public var exactlyOnceSequence: UInt64
     /// The request belongs to the session's open transaction. If that transaction has ended, the node rejects the
     /// request with Failure 516 and the outcome "not committed" instead of running it in autocommit mode.
     public var inTransaction: Bool
-    /// Reserved for exactly-once writes: the client has received the results of all writes up to this number, so the
-    /// node may forget them. Zero means none.
+    /// If this is not zero, the node runs nothing, and returns the response of an earlier exactly-once write. The value
+    /// is an `applied_index` that the client had received before it sent that write.
+    public var resolveAfter: UInt64 = 0
+    /// Ignored.
     public var exactlyOnceAcknowledged: UInt64
+    /// The client sends heartbeats until the next request of this session. If they stop while the session has or awaits
+    /// the write lock, the node closes the connection.
+    public var sendsHeartbeats: Bool = false
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
     public var body: Body?
@@ -153,7 +157,9 @@ extension Request: ProtobufMessage {
         if self.exactlyOnceSession != 0 { size &+= 1 &+ varintSize(self.exactlyOnceSession) }
         if self.exactlyOnceSequence != 0 { size &+= 1 &+ varintSize(self.exactlyOnceSequence) }
         if self.inTransaction { size &+= 2 }
+        if self.resolveAfter != 0 { size &+= 2 &+ varintSize(self.resolveAfter) }
         if self.exactlyOnceAcknowledged != 0 { size &+= 2 &+ varintSize(self.exactlyOnceAcknowledged) }
+        if self.sendsHeartbeats { size &+= 3 }
         if let body = self.body { size &+= body.protobufFieldSize }
         return size
     }
@@ -178,9 +184,11 @@ extension Request: ProtobufMessage {
             writer.varint(self.exactlyOnceSequence, key: ProtobufKey.exactlyOnceSequence)
         }
         if self.inTransaction { writer.varint(1, key: ProtobufKey.inTransaction) }
+        if self.resolveAfter != 0 { writer.varint(self.resolveAfter, key: ProtobufKey.resolveAfter) }
         if self.exactlyOnceAcknowledged != 0 {
             writer.varint(self.exactlyOnceAcknowledged, key: ProtobufKey.exactlyOnceAcknowledged)
         }
+        if self.sendsHeartbeats { writer.varint(1, key: ProtobufKey.sendsHeartbeats) }
         self.body?.encodeProtobufField(into: &writer)
     }
 
@@ -200,7 +208,9 @@ extension Request: ProtobufMessage {
             case ProtobufKey.exactlyOnceSession: self.exactlyOnceSession = try reader.varint()
             case ProtobufKey.exactlyOnceSequence: self.exactlyOnceSequence = try reader.varint()
             case ProtobufKey.inTransaction: self.inTransaction = try reader.varint() != 0
+            case ProtobufKey.resolveAfter: self.resolveAfter = try reader.varint()
             case ProtobufKey.exactlyOnceAcknowledged: self.exactlyOnceAcknowledged = try reader.varint()
+            case ProtobufKey.sendsHeartbeats: self.sendsHeartbeats = try reader.varint() != 0
             default:
                 if let body = try Body(protobuf: &reader, key: key, after: self.body) {
                     self.body = body
@@ -225,7 +235,9 @@ extension Request {
         @inlinable public static var exactlyOnceSession: UInt32 { 64 }
         @inlinable public static var exactlyOnceSequence: UInt32 { 72 }
         @inlinable public static var inTransaction: UInt32 { 112 }
+        @inlinable public static var resolveAfter: UInt32 { 152 }
         @inlinable public static var exactlyOnceAcknowledged: UInt32 { 2208 }
+        @inlinable public static var sendsHeartbeats: UInt32 { 8000 }
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }

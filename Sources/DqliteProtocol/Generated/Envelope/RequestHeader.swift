@@ -23,17 +23,21 @@ public struct RequestHeader: Hashable, Sendable {
     /// Reserved for reading your own writes on another node: the read waits until the node has applied this commit
     /// index. Nodes do not support this field yet, so it must be zero.
     public var minimumCommitIndex: UInt64 = 0
-    /// Reserved for exactly-once writes: the registered session of the write. Nodes do not support this field yet, so
-    /// it must be zero.
+    /// For an exactly-once write: the number from the DatabaseResponse. Zero for all other requests.
     public var exactlyOnceSession: UInt64 = 0
-    /// Reserved for exactly-once writes: the number of the write in that session, starting at 1.
+    /// For an exactly-once write: a number other than zero that no other write of that exactly-once session has.
     public var exactlyOnceSequence: UInt64 = 0
     /// The request belongs to the session's open transaction. If that transaction has ended, the node rejects the
     /// request with Failure 516 and the outcome "not committed" instead of running it in autocommit mode.
     public var inTransaction: Bool = false
-    /// Reserved for exactly-once writes: the client has received the results of all writes up to this number, so the
-    /// node may forget them. Zero means none.
+    /// If this is not zero, the node runs nothing, and returns the response of an earlier exactly-once write. The value
+    /// is an `applied_index` that the client had received before it sent that write.
+    public var resolveAfter: UInt64 = 0
+    /// Ignored.
     public var exactlyOnceAcknowledged: UInt64 = 0
+    /// The client sends heartbeats until the next request of this session. If they stop while the session has or awaits
+    /// the write lock, the node closes the connection.
+    public var sendsHeartbeats: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     public var kind: RequestKind?
     /// The position of the body in the bytes of the envelope.
@@ -62,7 +66,9 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.exactlyOnceSession: self.exactlyOnceSession = try reader.varint()
             case Request.ProtobufKey.exactlyOnceSequence: self.exactlyOnceSequence = try reader.varint()
             case Request.ProtobufKey.inTransaction: self.inTransaction = try reader.varint() != 0
+            case Request.ProtobufKey.resolveAfter: self.resolveAfter = try reader.varint()
             case Request.ProtobufKey.exactlyOnceAcknowledged: self.exactlyOnceAcknowledged = try reader.varint()
+            case Request.ProtobufKey.sendsHeartbeats: self.sendsHeartbeats = try reader.varint() != 0
             default:
                 if let kind = RequestKind(protobufKey: key) {
                     let size = try reader.bytes().count

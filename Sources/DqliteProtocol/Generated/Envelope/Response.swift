@@ -55,6 +55,9 @@ public struct Response: Hashable, Sendable {
     /// for a FilesResponse in several parts and for future kinds of responses, so that clients that do not know them
     /// can still recognize the last response.
     public var more: Bool
+    /// Index of a log entry that is committed, or zero. Nodes set it in the responses to LeaderRequest, OpenRequest,
+    /// and exactly-once writes.
+    public var appliedIndex: UInt64 = 0
     /// The response itself. The fields 20 to 275 are responses that the dqlite encoding also contains. The field number
     /// is the number of the response in that encoding plus 20.
     public var body: Body?
@@ -81,6 +84,7 @@ extension Response: ProtobufMessage {
         if self.requestID != 0 { size &+= 1 &+ varintSize(self.requestID) }
         if self.commitIndex != 0 { size &+= 1 &+ varintSize(self.commitIndex) }
         if self.more { size &+= 2 }
+        if self.appliedIndex != 0 { size &+= 1 &+ varintSize(self.appliedIndex) }
         if let body = self.body { size &+= body.protobufFieldSize }
         return size
     }
@@ -90,6 +94,7 @@ extension Response: ProtobufMessage {
         if self.requestID != 0 { writer.varint(self.requestID, key: ProtobufKey.requestID) }
         if self.commitIndex != 0 { writer.varint(self.commitIndex, key: ProtobufKey.commitIndex) }
         if self.more { writer.varint(1, key: ProtobufKey.more) }
+        if self.appliedIndex != 0 { writer.varint(self.appliedIndex, key: ProtobufKey.appliedIndex) }
         self.body?.encodeProtobufField(into: &writer)
     }
 
@@ -101,6 +106,7 @@ extension Response: ProtobufMessage {
             case ProtobufKey.requestID: self.requestID = try reader.varint()
             case ProtobufKey.commitIndex: self.commitIndex = try reader.varint()
             case ProtobufKey.more: self.more = try reader.varint() != 0
+            case ProtobufKey.appliedIndex: self.appliedIndex = try reader.varint()
             default:
                 if let body = try Body(protobuf: &reader, key: key, after: self.body) {
                     self.body = body
@@ -118,6 +124,7 @@ extension Response {
         @inlinable public static var requestID: UInt32 { 8 }
         @inlinable public static var commitIndex: UInt32 { 16 }
         @inlinable public static var more: UInt32 { 24 }
+        @inlinable public static var appliedIndex: UInt32 { 32 }
         @inlinable public static var blocked: UInt32 { 82 }
         @inlinable public static var batch: UInt32 { 90 }
         @inlinable public static var failure: UInt32 { 162 }

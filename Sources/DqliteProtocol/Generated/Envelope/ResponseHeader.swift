@@ -13,6 +13,9 @@ public struct ResponseHeader: Hashable, Sendable {
     /// for a FilesResponse in several parts and for future kinds of responses, so that clients that do not know them
     /// can still recognize the last response.
     public var more: Bool = false
+    /// Index of a log entry that is committed, or zero. Nodes set it in the responses to LeaderRequest, OpenRequest,
+    /// and exactly-once writes.
+    public var appliedIndex: UInt64 = 0
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     public var kind: ResponseKind?
     /// The position of the body in the bytes of the envelope.
@@ -30,6 +33,7 @@ public struct ResponseHeader: Hashable, Sendable {
             case Response.ProtobufKey.requestID: self.requestID = try reader.varint()
             case Response.ProtobufKey.commitIndex: self.commitIndex = try reader.varint()
             case Response.ProtobufKey.more: self.more = try reader.varint() != 0
+            case Response.ProtobufKey.appliedIndex: self.appliedIndex = try reader.varint()
             default:
                 if let kind = ResponseKind(protobufKey: key) {
                     let size = try reader.bytes().count

@@ -1,0 +1,72 @@
+public import DqliteRaft
+internal import DqliteThreads
+internal import Synchronization
+
+/// Begins, transfers, and ends the leadership of an engine.
+extension Engine {
+    /// Lets sessions write, because this node is the leader. Call this after the first entry of `term` is committed and
+    /// applied.
+    public func lead(in term: Term) {
+        // Do this first, so that no write of an earlier term runs on an overlay of this one.
+        self.parts.writeSessions.withLock { $0 = WriteSessions(term: term) }
+        let databases = self.state.withLock { state in
+            state.term = term
+            return state.databases.values.map(\.database)
+        }
+        for database in databases { database.lead(in: term) }
+    }
+
+    /// Discards open transactions and everything that was not proposed. Call this when the node loses leadership,
+    /// before applying any entry from another leader.
+    public func stepDown() {
+        self.parts.writeSessions.withLock { $0 = WriteSessions() }
+        let databases = self.state.withLock { state in
+            state.term = nil
+            return state.databases.values.map(\.database)
+        }
+        for database in databases { database.stepDown() }
+    }
+
+    /// Prepares a leadership transfer. Stops admitting transactions, gives open ones a quarter of `limit` to end, rolls
+    /// back the others, and waits until everything that was committed on overlays is applied. After the transfer, call
+    /// ``stepDown()``, or ``resumeWrites()`` if it failed. Do not call this on a thread of the engine.
+    ///
+    /// - Returns: `true` if all writes finished in time.
+    public func pause(atMost limit: Duration) -> Bool {
+        let start = Instant.now
+        for database in self.openDatabases { database.pause() }
+        _ = self.wait(until: start + limit / 4) { !$0.hasOpenTransaction }
+        self.beginPause()
+        return self.wait(until: start + limit, for: \.isIdle)
+    }
+
+    /// Returns `true` if a condition holds for each database before `end`.
+    private func wait(until end: Instant, for condition: (Database) -> Bool) -> Bool {
+        self.openDatabases.allSatisfy { database in
+            database.settled.withLock {
+                while !condition(database) {
+                    guard Instant.now < end else { return false }
+                    // Wait only briefly, because neither the lane nor a session signals when it becomes idle.
+                    _ = database.settled.wait(atMost: .milliseconds(2))
+                }
+                return true
+            }
+        }
+    }
+
+    /// Does the same as ``pause(atMost:)``, but waits for nothing. ``isIdle`` becomes `true` when all writes have ended.
+    package func beginPause() {
+        for database in self.openDatabases {
+            database.pause()
+            database.abortTransactions()
+        }
+    }
+
+    /// Whether all admitted transactions are committed and applied, and no checkpoint is running.
+    package var isIdle: Bool { self.openDatabases.allSatisfy(\.isIdle) }
+
+    private var openDatabases: [Database] { self.state.withLock { $0.databases.values.map(\.database) } }
+
+    /// Admits transactions again.
+    public func resumeWrites() { for database in self.openDatabases { database.resumeWrites() } }
+}

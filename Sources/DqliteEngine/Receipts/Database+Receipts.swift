@@ -1,0 +1,97 @@
+internal import DqliteProtocol
+internal import DqliteRaft
+internal import DqliteThreads
+internal import DqliteWire
+internal import Synchronization
+
+/// The exactly-once writes on an overlay that are not applied yet.
+struct UnsettledWrites {
+    /// The size of the uncut receipts at which the lane waits for the next batch, in bytes.
+    private static let maximumSize = 4 << 20
+
+    /// The write that runs in the lane.
+    var running: WriteID?
+    /// The writes whose receipts are in a batch, oldest first.
+    private var cut: [WriteID] = []
+    private var uncut = Receipts()
+    private var uncutSize = 0
+
+    var isFull: Bool { self.uncutSize >= Self.maximumSize }
+
+    func hasReceipt(of write: WriteID) -> Bool {
+        self.cut.contains(write) || self.uncut.receipts.contains { $0.write == write }
+    }
+
+    mutating func add(_ receipt: Receipt) {
+        self.uncut.receipts.append(receipt)
+        self.uncutSize += receipt.rows.reduce(64) { $0 + $1.count }
+    }
+
+    /// Returns the receipts for a new batch, encoded, and their number.
+    mutating func takeForBatch() -> (bytes: [UInt8], count: Int) {
+        guard !self.uncut.receipts.isEmpty else { return ([], 0) }
+        defer {
+            self.uncut.receipts.removeAll(keepingCapacity: true)
+            self.uncutSize = 0
+        }
+        for receipt in self.uncut.receipts { self.cut.append(receipt.write) }
+        return (self.uncut.protobufBytes(), self.uncut.receipts.count)
+    }
+
+    /// Forgets the receipts of the oldest batch.
+    mutating func applied(_ count: Int) { self.cut.removeFirst(count) }
+
+    /// Forgets all receipts, because their overlay was discarded.
+    mutating func discard() { (self.cut, self.uncut, self.uncutSize) = ([], Receipts(), 0) }
+}
+
+/// Records exactly-once writes, and finds their outcomes (rule 35).
+extension Database {
+    /// Returns `true` if a write may run in the lane. In any case, call ``endWrite(_:generation:)`` before the slice ends.
+    func beginWrite(_ write: WriteID) -> Bool {
+        // `resolve` does these two steps in the opposite order, so at least one of both notices the other.
+        self.state.withLock { $0.writes.running = write }
+        return self.parts.writeSessions.withLock { $0.isOpen(write.session) }
+    }
+
+    /// Ends a write's slice in the lane, so that its receipt becomes part of the same batch as its pages.
+    ///
+    /// - Parameters:
+    ///   - receipt: The receipt, or `nil` if the slice has committed nothing.
+    ///   - generation: The generation of the overlay on which the write ran.
+    func endWrite(_ receipt: Receipt?, generation: UInt64?) {
+        // A write that has changed no page can run again.
+        let receipt = receipt != nil && self.pager.uncutPages > 0 ? receipt : nil
+        self.state.withLock { state in
+            state.writes.running = nil
+            if let receipt, state.hasOverlay, state.generation == generation { state.writes.add(receipt) }
+        }
+    }
+
+    /// Returns the receipt of a write, and prevents all further writes of its session.
+    ///
+    /// - Parameter floor: An entry that was committed before the write was sent.
+    /// - Throws: ``FailureCode/noReceipt`` if there is none, SQLITE_BUSY while the write may still be committed, or an
+    ///   error that says that this node is not the leader.
+    func resolve(_ write: WriteID, after floor: LogIndex) throws(EngineError) -> Receipt {
+        self.parts.writeSessions.withLock { $0.end(write.session) }
+        try self.state.withLock { state throws(EngineError) in
+            // The leader of a later term has applied everything that can be committed (rule 7), even if it was deposed.
+            guard let term = state.term, term >= WriteSessions.term(of: write.session) else {
+                throw EngineError(code: FailureCode.notLeader, message: "not leader")
+            }
+            let mayCommit = state.hasOverlay || state.inFlight > 0
+            if state.writes.running == write || (mayCommit && state.writes.hasReceipt(of: write)) {
+                throw EngineError(code: FailureCode.busy, message: "the write is still running; ask again")
+            }
+        }
+        switch self.parts.receipts.find(write, in: DatabaseKey(self.name), after: floor) {
+        case .receipt(let receipt): return receipt
+        case .absent: throw EngineError(code: FailureCode.noReceipt, message: "the write was not committed")
+        case .forgotten:
+            throw EngineError(
+                code: FailureCode.noReceipt, message: "the node no longer knows whether the write was committed",
+                outcome: .unknown)
+        }
+    }
+}

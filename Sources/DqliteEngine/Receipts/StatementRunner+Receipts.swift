@@ -1,0 +1,65 @@
+internal import DqliteProtocol
+internal import DqliteRaft
+
+/// Turns responses into receipts, and receipts into responses.
+extension StatementRunner {
+    /// The size of the largest result that a receipt contains, in bytes.
+    static let maximumReceiptSize = 1 << 20
+
+    /// Throws if the request is an exactly-once write that must not run anymore. Call this before each statement that
+    /// holds the write lock.
+    func beginWrite() throws(EngineError) {
+        let execution = self.running
+        guard let write = execution.context.write else { return }
+        execution.effects.isWriting = true
+        guard !self.database.beginWrite(write) else { return }
+        throw EngineError(
+            code: FailureCode.notLeader,
+            message: "not leader: the exactly-once session has ended; open the database on the leader again",
+            outcome: execution.effects.hasCommitted ? .committed : .notCommitted)
+    }
+
+    /// Leaves a receipt if the request is an exactly-once write, and has committed something in this slice.
+    ///
+    /// - Parameter response: The response, or `nil` if the request continues in another slice.
+    func endWrite(with response: Execution.Response?) {
+        let execution = self.running
+        guard execution.effects.isWriting, let write = execution.context.write else { return }
+        let receipt = execution.effects.needsReceipt ? Self.receipt(of: write, response) : nil
+        (execution.effects.isWriting, execution.effects.needsReceipt) = (false, false)
+        self.database.endWrite(receipt, generation: self.overlay?.generation)
+    }
+
+    private static func receipt(of write: WriteID, _ response: Execution.Response?) -> Receipt {
+        var receipt = Receipt(session: write.session, sequence: write.sequence)
+        switch response {
+        case .result(let result): receipt.response = .result(result)
+        case .failure(let error):
+            // RAISE(FAIL) can produce a message of any length.
+            let message = String(decoding: error.message.utf8.prefix(4096), as: UTF8.self)
+            receipt.response = .failure(FailureResponse(code: error.code, message: message, outcome: .committed))
+        // The rows of a write are held, unless it has no columns.
+        case .rows: receipt.rows = [[]]
+        case .heldRows(let held): if held.size <= Self.maximumReceiptSize { receipt.rows = held.parts }
+        case .statement, .empty, nil: break
+        }
+        return receipt
+    }
+
+    /// Returns the response of an earlier write.
+    func resolve(_ write: WriteID, after floor: LogIndex) throws(EngineError) -> Execution.Response {
+        let receipt = try self.database.resolve(write, after: floor)
+        let wantsRows = self.running.kind == .query || self.running.kind == .querySQL
+        switch receipt.response {
+        case .result(let result) where !wantsRows: return .result(result)
+        case .failure(let failure): throw EngineError(code: failure.code, message: failure.message, outcome: .committed)
+        case nil where wantsRows && !receipt.rows.isEmpty:
+            return .heldRows(HeldResult(parts: receipt.rows, memory: self.database.parts.sessionMemory))
+        default:
+            throw EngineError(
+                code: FailureCode.responseLost,
+                message: "the write is committed, but its response is lost; if it had several statements, the last "
+                    + "ones may not have run", outcome: .committed)
+        }
+    }
+}

@@ -1,0 +1,29 @@
+package import DqliteProtocol
+package import DqliteRaft
+
+/// What a session must know about a request besides its body.
+package struct RequestContext: Hashable, Sendable {
+    /// The time after which the request fails with SQLITE_INTERRUPT (9), or `nil` for no limit.
+    package var timeout: Duration?
+    /// Whether the request may run only in an open transaction.
+    package var requiresTransaction = false
+    /// Whether this node's data is known to be recent enough for the request.
+    package var isCurrent = false
+    /// The ID of an exactly-once write, or `nil` for other requests.
+    package var write: WriteID?
+    /// If set, the request runs nothing, and returns the response of ``write``, which was sent after this entry was
+    /// committed.
+    package var resolvesAfter: LogIndex?
+
+    package init() {}
+
+    /// Reads the envelope of a request in the protobuf encoding. A stale read needs its check of freshness first.
+    package init(_ header: RequestHeader, timeout: Duration?) {
+        self.timeout = timeout
+        self.requiresTransaction = header.inTransaction
+        self.isCurrent = header.readConsistency == .leader || header.readConsistency == .stale
+        guard header.exactlyOnceSession != 0 else { return }
+        self.write = WriteID(session: header.exactlyOnceSession, sequence: header.exactlyOnceSequence)
+        if header.resolveAfter != 0 { self.resolvesAfter = LogIndex(header.resolveAfter) }
+    }
+}
