@@ -54,7 +54,7 @@ extension Engine {
         }
     }
 
-    /// Does the same as ``pause(atMost:)``, but waits for nothing. ``isIdle`` becomes `true` when all writes have ended.
+    /// Does the same as ``pause(atMost:)``, but does not wait. ``isIdle`` becomes `true` when all writes have ended.
     package func beginPause() {
         for database in self.openDatabases {
             database.pause()

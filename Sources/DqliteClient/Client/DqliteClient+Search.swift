@@ -13,11 +13,14 @@ extension DqliteClient: Service {
     /// Does the same as ``run()``, but ignores a graceful shutdown.
     func runUntilCanceled() async {
         self.board.begin()
-        await self.searchAndWatch()
+        await withDiscardingTaskGroup { group in
+            await self.searchAndWatch { former in group.addTask { await self.watch(former: former) } }
+        }
         self.board.end()
     }
 
-    private func searchAndWatch() async {
+    /// - Parameter lost: Called with each leader that the client no longer uses for new calls.
+    private func searchAndWatch(lost: (LeaderConnection) -> Void) async {
         while true {
             await self.board.waitForDemand()
             if Task.isCancelled { return }
@@ -29,6 +32,7 @@ extension DqliteClient: Service {
                 self.logger.debug("Found the leader", metadata: ["address": "\(address)"])
                 self.board.publish(leader)
                 await self.watch(leader)
+                lost(leader)
             } catch {
                 self.board.note(error)
                 // If the leader cannot open the database, retrying would not help.
@@ -123,20 +127,38 @@ extension DqliteClient: Service {
                 leader.refreshAppliedIndex()
                 continue
             }
-            do throws(DqliteError) {
-                if try await leader.isLeading(timeout: self.configuration.livenessTimeout) { continue }
+            let isLeading = await self.check(leader)
+            if isLeading == true { continue }
+            if Task.isCancelled { return }
+            if isLeading == false {
                 self.logger.debug("The node is no longer the leader", metadata: ["address": "\(leader.address)"])
-            } catch {
-                if Task.isCancelled { return }
-                self.logger.debug("The leader does not respond", metadata: ["address": "\(leader.address)"])
-                self.board.note(error)
-                leader.close(
-                    DqliteError(
-                        .connectionClosed, message: "the leader did not respond to a liveness check",
-                        underlyingError: error))
             }
             self.board.forget(leader)
             return
+        }
+    }
+
+    /// Monitors a former leader until its last request has ended. If the node is frozen, its writes can be resolved as
+    /// soon as their connection is closed.
+    private func watch(former leader: LeaderConnection) async {
+        while leader.hasExactlyOnceSocket, leader.isBusy, !Task.isCancelled, await self.check(leader) != nil {
+            await self.board.eventLoop.wait(for: self.configuration.livenessTimeout)
+        }
+    }
+
+    /// Returns whether a node is the leader. If it does not respond, closes its connections and returns `nil`.
+    private func check(_ leader: LeaderConnection) async -> Bool? {
+        do throws(DqliteError) {
+            return try await leader.isLeading(timeout: self.configuration.livenessTimeout)
+        } catch {
+            if Task.isCancelled { return nil }
+            self.logger.debug("The leader does not respond", metadata: ["address": "\(leader.address)"])
+            self.board.note(error)
+            leader.close(
+                DqliteError(
+                    .connectionClosed, message: "the leader did not respond to a liveness check", underlyingError: error
+                ))
+            return nil
         }
     }
 }

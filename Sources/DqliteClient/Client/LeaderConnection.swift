@@ -84,6 +84,9 @@ final class LeaderConnection: Sendable {
     /// A future that completes when the first connection closes.
     var closeFuture: EventLoopFuture<Void> { self.first.link.closeFuture }
 
+    /// Whether the node supports exactly-once writes, and is in another process.
+    var hasExactlyOnceSocket: Bool { self.first.opened.exactlyOnceSession != 0 && !self.first.link.isLocal }
+
     /// Whether requests are in flight, or sessions are open.
     var isBusy: Bool { self.state.withLock { $0.users > 0 } }
 
@@ -206,8 +209,7 @@ final class LeaderConnection: Sendable {
 
     /// Asks for a recent log index, without which the outcome of the next write could stay unknown.
     func refreshAppliedIndex() {
-        guard self.first.opened.exactlyOnceSession != 0, !self.first.link.isLocal else { return }
-        self.first.requester.post(LeaderRequest())
+        if self.hasExactlyOnceSocket { self.first.requester.post(LeaderRequest()) }
     }
 
     /// Returns the addresses of the cluster's members, according to the leader.

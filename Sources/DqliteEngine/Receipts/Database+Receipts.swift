@@ -47,7 +47,7 @@ struct UnsettledWrites {
 
 /// Records exactly-once writes, and finds their outcomes (rule 35).
 extension Database {
-    /// Returns `true` if a write may run in the lane. In any case, call ``endWrite(_:generation:)`` before the slice ends.
+    /// Returns `true` if a write may run in the lane. Always call ``endWrite(_:generation:)`` before the slice ends.
     func beginWrite(_ write: WriteID) -> Bool {
         // `resolve` does these two steps in the opposite order, so at least one of both notices the other.
         self.state.withLock { $0.writes.running = write }

@@ -1,7 +1,7 @@
 package import DqliteProtocol
 package import DqliteRaft
 
-/// What a session must know about a request besides its body.
+/// The settings of a request, which a session needs besides its body.
 package struct RequestContext: Hashable, Sendable {
     /// The time after which the request fails with SQLITE_INTERRUPT (9), or `nil` for no limit.
     package var timeout: Duration?

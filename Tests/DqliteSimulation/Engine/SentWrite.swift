@@ -3,7 +3,7 @@ import DqliteProtocol
 import DqliteRaft
 import DqliteWire
 
-/// What a client knows about its exactly-once write (rule 35).
+/// An exactly-once write, as its client knows it (rule 35).
 struct SentWrite {
     let id: WriteID
     /// An entry that was committed before the transaction began.

@@ -9,8 +9,8 @@ struct RowsEnvelope {
     /// The `applied_index` of the envelope, or zero to omit it.
     var appliedIndex: UInt64 = 0
 
-    /// The number of bytes to keep free in front of a body: 5 for each of the two lengths, 11 each for the request ID and
-    /// the index, 2 for the key of the body, and 6 spare bytes.
+    /// The number of bytes to keep free in front of a body: 5 for each of the two lengths, 11 each for the request ID
+    /// and the index, 2 for the key of the body, and 6 spare bytes.
     static let headroom = 40
 
     private func innerSize(bodySize: Int) -> Int {
