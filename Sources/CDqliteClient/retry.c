@@ -2,7 +2,7 @@
 #include "internal.h"
 
 // See "Failures" in docs/protocol.md.
-enum { INTERRUPTED = 9, NO_RECEIPT = 1100 };
+enum { BUSY = 5, INTERRUPTED = 9, NO_RECEIPT = 1100 };
 // The age in milliseconds at which the client asks for a newer applied index before a write.
 enum { MAXIMUM_INDEX_AGE = 10000 };
 
@@ -16,7 +16,8 @@ struct origin {
 static bool may_repeat(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     // The transaction has ended with its leader, so only the program can run it again.
-    if (client->transaction || client->call.cancellation || !dqlc_is_about_leader(error)) return false;
+    if (client->transaction || client->call.cancellation) return false;
+    if (!dqlc_is_about_leader(error) && (error->sqlite_code & 0xff) != BUSY) return false;
     return client->call.is_idempotent || error->outcome == DQLITE_CLIENT_NOT_COMMITTED;
 }
 

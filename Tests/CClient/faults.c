@@ -230,7 +230,9 @@ static void only_safe_requests_are_repeated(void) {
         {10506, 2, DQLITE_CLIENT_LEADER_CHANGED, DQLITE_CLIENT_COMMITTED},
         {10506, 3, DQLITE_CLIENT_LEADER_CHANGED, DQLITE_CLIENT_OUTCOME_UNKNOWN},
         {10506, 9, DQLITE_CLIENT_LEADER_CHANGED, DQLITE_CLIENT_OUTCOME_UNKNOWN},
-        {5, 1, DQLITE_CLIENT_ERROR, DQLITE_CLIENT_NOT_COMMITTED},
+        {5, 1, DQLITE_CLIENT_OK},
+        {5, 2, DQLITE_CLIENT_ERROR, DQLITE_CLIENT_COMMITTED},
+        {19, 1, DQLITE_CLIENT_ERROR, DQLITE_CLIENT_NOT_COMMITTED},
     };
     for (size_t index = 0; index < sizeof failures / sizeof *failures; index++) {
         const int *row = failures[index];

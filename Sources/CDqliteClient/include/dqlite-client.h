@@ -15,9 +15,10 @@
 // Deadlines. Every call ends within DQLITE_CLIENT_CALL_TIMEOUT_MS, including all retries. If a request is still running
 // then, the client cancels it, and waits up to DQLITE_CLIENT_PROBE_TIMEOUT_MS longer to learn its outcome.
 //
-// Retries. If the leader fails or changes, the client repeats a statement if it only reads, or if it was certainly not
-// committed. If the response to a write or to dqlite_client_commit() is lost, it asks the leader for that response. It
-// never repeats a write whose outcome stays unknown, a statement in a transaction, or a query that has returned a row.
+// Retries. If the leader fails, changes, or is busy, the client repeats a statement if it only reads, or if it was
+// certainly not committed. If the response to a write or to dqlite_client_commit() is lost, it asks the leader for that
+// response. It never repeats a write whose outcome stays unknown, a statement in a transaction, or a query that has
+// returned a row.
 //
 // Compatibility. All types are opaque. Later versions may add functions, options, and error codes.
 #ifndef DQLITE_CLIENT_H

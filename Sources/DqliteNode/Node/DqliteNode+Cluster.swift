@@ -56,8 +56,8 @@ extension DqliteNode {
         try self.running().watchers.watch()
     }
 
-    /// Transfers leadership from this node to another voter. Running writes are committed first, and open transactions
-    /// are rolled back.
+    /// Transfers leadership from this node to another voter. Running writes are committed first. Open transactions
+    /// are rolled back unless they end within a quarter of the election timeout.
     ///
     /// - Parameter id: The new leader, or `nil` for the voter with the most complete log.
     /// - Throws: ``DqliteNodeError/Code/cluster`` if this node is not the leader, or if no other voter has taken over.
