@@ -1,5 +1,5 @@
 // Records visits, and reads their total after each one. Kill the leader while it runs: each visit counts once.
-// Build: cc visits.c $(pkg-config --cflags --libs dqlite-client) -o visits
+// Build it like notes.c in docs/clients.md.
 #include <dqlite-client.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -10,6 +10,8 @@ static int finish(dqlite_client *client) {
         error->outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
     } else if (client->call.is_idempotent || (client->transaction && !client->call.may_commit)) {
         error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
+    } else if (client->call.is_committed) {
+        error->outcome = DQLITE_CLIENT_COMMITTED;
     }
     if (dqlc_is_about_leader(error)) dqlc_disconnect(client);
     return error->code;
@@ -24,6 +26,7 @@ static int abandon(dqlite_client *client) {
 
 int dqlc_reject(dqlite_client *client, const char *problem) {
     dqlc_fail(&client->error, DQLITE_CLIENT_PROTOCOL_ERROR, "%s", problem);
+    client->call.is_committed = false;
     return abandon(client);
 }
 
@@ -114,6 +117,7 @@ static int handle(dqlite_client *client, const Dqlite__Response *response) {
     if (response->body_case != call->expected) return dqlc_reject(client, "a response does not match its request");
     if (response->body_case != DQLITE__RESPONSE__BODY_ROWS) return DQLITE_CLIENT_OK;
 
+    if (response->rows->n_values > 0) call->is_committed = !client->transaction;
     bool continues = response->more || response->rows->more;
     call->window -= (int64_t)client->link->response_size;
     if (!call->cancellation) {

@@ -181,6 +181,8 @@ struct dqlc_call {
     bool is_idempotent;
     // Whether the request may commit the open transaction, and whether it is the last one of the transaction.
     bool may_commit, ends_transaction;
+    // Whether rows of a write have arrived. Outside a transaction, a node sends them only after the commit.
+    bool is_committed;
     Dqlite__Response__BodyCase expected;
     uint64_t request_id;
     int64_t deadline;

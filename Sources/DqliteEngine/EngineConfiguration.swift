@@ -124,7 +124,7 @@ public struct EngineConfiguration: Sendable {
     /// Returns whether another node can take over if a file is damaged. It must not block or call the engine.
     package var hasOtherCopies: @Sendable () -> Bool = { false }
 
-    /// The memory for the receipts of exactly-once writes, in bytes.
+    /// The memory for the receipts of exactly-once writes, and also that for their large results, in bytes.
     package var maximumReceiptMemory = 16 << 20
 
     /// Replacements for the system calls that change files, for tests.

@@ -125,6 +125,13 @@ static void stopping_at_any_byte_is_an_error(void) {
         }
         stop(&mock, client);
     }
+    // A node sends the rows of a write only after the commit.
+    struct mock mock = {.kind = QUERY, .times = 1, .bytes = result, .size = 15, .afterward = CLOSE};
+    dqlite_client *client = start(&mock);
+    int rows;
+    FAILS(step_to_end(client, WRITE, &rows), CONNECTION_LOST, COMMITTED, "connection");
+    CHECK(rows == 1 && mock.requests == 1);
+    stop(&mock, client);
 }
 
 static void stalling_is_an_error(void) {

@@ -154,6 +154,22 @@ import Testing
         #expect(try TestSession.result(of: writes[19].resolve(on: engine)).lastInsertRowID == 19)
     }
 
+    @Test func largeResultsDoNotDisplaceReceipts() throws {
+        let engine = try TestEngine { $0.maximumReceiptMemory = 10_000 }
+        let session = try engine.session("test", .protobuf)
+        try session.exec(Self.schema)
+        let lost = try Write("INSERT INTO t (a) VALUES (1)", on: engine)
+        let writes = try (0..<20).map { _ in
+            let write = try Write("INSERT INTO t (a) VALUES (NULL) RETURNING zeroblob(3000)", hasRows: true, on: engine)
+            _ = try session.rows(of: write.send(in: session))
+            return write
+        }
+        self.expect(try lost.resolve(on: engine), FailureCode.noReceipt, .notCommitted)
+        self.expect(try writes[0].resolve(on: engine), FailureCode.responseLost, .committed)
+        #expect(
+            try session.rows(of: writes[19].resolve(on: engine)).rows == [[.blob(Array(repeating: 0, count: 3000))]])
+    }
+
     /// After a snapshot, or if the log was truncated, an engine never sees the first entries.
     @Test func entriesBeforeTheFirstOneAreUnknown() {
         let store = ReceiptStore(limit: 1000)
