@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 // See "Failures" in docs/protocol.md.
-enum { ABORT = 4, BUSY = 5, ABORT_ROLLBACK = 516, MALFORMED = 1005, NOT_LEADER = 10250, LEADERSHIP_LOST = 10506 };
+enum { ABORT = 4, ABORT_ROLLBACK = 516, MALFORMED = 1005, NOT_LEADER = 10250, LEADERSHIP_LOST = 10506 };
 
 int dqlc_fail(struct dqlc_error *error, int code, const char *format, ...) {
     va_list arguments;
@@ -89,5 +89,5 @@ int dqlite_client_error_is_temporary(const dqlite_client *client) {
     if (!client || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED) return 0;
     const struct dqlc_error *error = &client->error;
     return dqlc_is_about_leader(error) || error->code == DQLITE_CLIENT_NO_LEADER ||
-           error->code == DQLITE_CLIENT_TRANSACTION_ENDED || (error->sqlite_code & 0xff) == BUSY;
+           error->code == DQLITE_CLIENT_TRANSACTION_ENDED || (error->sqlite_code & 0xff) == DQLC_BUSY;
 }

@@ -1,8 +1,6 @@
 // One request on the connection to the leader: its deadline, cancellation, flow control, and outcome.
 #include "internal.h"
 
-enum { SQLITE_INTERRUPT_CODE = 9 };
-
 // Ends the call with the client's error, whose outcome so far describes only the request.
 static int finish(dqlite_client *client) {
     struct dqlc_error *error = &client->error;
@@ -92,10 +90,10 @@ static void ping(dqlite_client *client) {
 static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *failure) {
     dqlc_fail_remotely(&client->error, failure);
     if (strlen(failure->leader_address) < sizeof client->hint) strcpy(client->hint, failure->leader_address);
-    if (client->call.cancellation && failure->code == SQLITE_INTERRUPT_CODE) {
+    if (client->call.cancellation && failure->code == DQLC_INTERRUPT) {
         int outcome = client->error.outcome;
         fail_canceled(client);
-        client->error.sqlite_code = SQLITE_INTERRUPT_CODE;
+        client->error.sqlite_code = DQLC_INTERRUPT;
         client->error.outcome = outcome;
     }
     return finish(client);

@@ -32,6 +32,9 @@ enum {
     DQLC_MAXIMUM_ENDPOINTS = 8,
 };
 
+// The codes of failures that several files need. See "Failures" in docs/protocol.md.
+enum { DQLC_BUSY = 5, DQLC_INTERRUPT = 9 };
+
 // MARK: error.c
 
 struct dqlc_error {

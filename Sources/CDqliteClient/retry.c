@@ -2,7 +2,7 @@
 #include "internal.h"
 
 // See "Failures" in docs/protocol.md.
-enum { BUSY = 5, INTERRUPTED = 9, NO_RECEIPT = 1100 };
+enum { NO_RECEIPT = 1100 };
 // The age in milliseconds at which the client asks for a newer applied index before a write.
 enum { MAXIMUM_INDEX_AGE = 10000 };
 
@@ -17,7 +17,7 @@ static bool may_repeat(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     // The transaction has ended with its leader, so only the program can run it again.
     if (client->transaction || client->call.cancellation) return false;
-    if (!dqlc_is_about_leader(error) && (error->sqlite_code & 0xff) != BUSY) return false;
+    if (!dqlc_is_about_leader(error) && (error->sqlite_code & 0xff) != DQLC_BUSY) return false;
     return client->call.is_idempotent || error->outcome == DQLITE_CLIENT_NOT_COMMITTED;
 }
 
@@ -27,7 +27,7 @@ static bool is_resolvable(const dqlite_client *client) {
     if (client->call.cancellation || client->is_in_doubt) return false;
     // A node that stops interrupts the rows of a committed write.
     return error->outcome == DQLITE_CLIENT_OUTCOME_UNKNOWN ||
-           (error->outcome == DQLITE_CLIENT_COMMITTED && error->sqlite_code == INTERRUPTED);
+           (error->outcome == DQLITE_CLIENT_COMMITTED && error->sqlite_code == DQLC_INTERRUPT);
 }
 
 // Waits before the next attempt. Returns false if the deadline is too close, or if the call is interrupted.
