@@ -59,7 +59,7 @@ let package = Package(
         .target(
             name: "DqliteTransport",
             dependencies: [
-                "DqliteThreads", .product(name: "NIOCore", package: "swift-nio"),
+                "DqliteMembership", "DqliteThreads", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
             swiftSettings: settings),
@@ -99,7 +99,7 @@ let package = Package(
         .executableTarget(
             name: "DqliteCommand",
             dependencies: [
-                "CSQLite", "DqliteClient", "DqliteFraming", "DqliteNode", "DqliteProtocol", "QueryGeneration",
+                "CSQLite", "DqliteClient", "DqliteNode", "QueryGeneration",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -377,9 +377,9 @@ let package = Package(
         .testTarget(
             name: "DqliteNodeTests",
             dependencies: [
-                "CReplicaPager", "CSQLite", "DqliteClient", "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteNode",
-                "DqliteProtocol", "DqliteRaft", "DqliteTesting", "DqliteThreads", "DqliteTransport", "DqliteWire",
-                "LogSimulation", "NodeProcess", "TestSupport",
+                "CReplicaPager", "CSQLite", "Dqlite", "DqliteClient", "DqliteEngine", "DqliteFraming", "DqliteLog",
+                "DqliteNode", "DqliteProtocol", "DqliteRaft", "DqliteTesting", "DqliteThreads", "DqliteTransport",
+                "DqliteWire", "LogSimulation", "NodeProcess", "TestSupport",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),

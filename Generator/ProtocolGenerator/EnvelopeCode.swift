@@ -77,6 +77,14 @@ extension SwiftGenerator {
             writer.block("public init(protobuf reader: inout ProtobufReader) throws(WireError)") { writer in
                 self.decodeHeader(envelope, message, fields, &writer)
             }
+            guard envelope == .request else { return }
+            writer.line()
+            writer.documentation("Copies the fields of an envelope that is not encoded. ``body`` stays empty.")
+            writer.line("@inlinable")
+            writer.block("public init(_ envelope: Request, kind: \(envelope.kindName))") { writer in
+                for field in fields { writer.line("self.\(field.swiftName) = envelope.\(field.swiftName)") }
+                writer.line("self.kind = kind")
+            }
         }
     }
 

@@ -2513,7 +2513,7 @@ const ProtobufCMessageDescriptor dqlite__delete_database_request__descriptor =
   (ProtobufCMessageInit) dqlite__delete_database_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[6] =
 {
   {
     "format",
@@ -2575,10 +2575,23 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "lists_databases",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ClusterRequest, lists_databases),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__cluster_request__field_indices_by_name[] = {
   3,   /* field[3] = copy_index */
   0,   /* field[0] = format */
+  5,   /* field[5] = lists_databases */
   1,   /* field[1] = raise_version */
   4,   /* field[4] = reads_pages */
   2,   /* field[2] = reports_copy */
@@ -2586,7 +2599,7 @@ static const unsigned dqlite__cluster_request__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__cluster_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
 {
@@ -2596,7 +2609,7 @@ const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
   "Dqlite__ClusterRequest",
   "dqlite",
   sizeof(Dqlite__ClusterRequest),
-  5,
+  6,
   dqlite__cluster_request__field_descriptors,
   dqlite__cluster_request__field_indices_by_name,
   1,  dqlite__cluster_request__number_ranges,
@@ -2717,7 +2730,7 @@ const ProtobufCMessageDescriptor dqlite__weight_request__descriptor =
   (ProtobufCMessageInit) dqlite__weight_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[4] =
+static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[5] =
 {
   {
     "code",
@@ -2767,8 +2780,21 @@ static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "awaited_write_lock",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__FailureResponse, awaited_write_lock),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__failure_response__field_indices_by_name[] = {
+  4,   /* field[4] = awaited_write_lock */
   0,   /* field[0] = code */
   3,   /* field[3] = leader_address */
   1,   /* field[1] = message */
@@ -2777,7 +2803,7 @@ static const unsigned dqlite__failure_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__failure_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
 {
@@ -2787,7 +2813,7 @@ const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
   "Dqlite__FailureResponse",
   "dqlite",
   sizeof(Dqlite__FailureResponse),
-  4,
+  5,
   dqlite__failure_response__field_descriptors,
   dqlite__failure_response__field_indices_by_name,
   1,  dqlite__failure_response__number_ranges,
@@ -2985,7 +3011,7 @@ const ProtobufCMessageDescriptor dqlite__server__descriptor =
   (ProtobufCMessageInit) dqlite__server__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[3] =
+static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[5] =
 {
   {
     "servers",
@@ -3023,16 +3049,42 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "lists_databases",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ServersResponse, lists_databases),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "databases",
+    5,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_STRING,
+    offsetof(Dqlite__ServersResponse, n_databases),
+    offsetof(Dqlite__ServersResponse, databases),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__servers_response__field_indices_by_name[] = {
   2,   /* field[2] = copies */
+  4,   /* field[4] = databases */
+  3,   /* field[3] = lists_databases */
   0,   /* field[0] = servers */
   1,   /* field[1] = version */
 };
 static const ProtobufCIntRange dqlite__servers_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
 {
@@ -3042,7 +3094,7 @@ const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
   "Dqlite__ServersResponse",
   "dqlite",
   sizeof(Dqlite__ServersResponse),
-  3,
+  5,
   dqlite__servers_response__field_descriptors,
   dqlite__servers_response__field_indices_by_name,
   1,  dqlite__servers_response__number_ranges,
@@ -3190,7 +3242,7 @@ const ProtobufCMessageDescriptor dqlite__database_digest__descriptor =
   (ProtobufCMessageInit) dqlite__database_digest__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[4] =
+static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[5] =
 {
   {
     "database_id",
@@ -3240,17 +3292,30 @@ static const ProtobufCFieldDescriptor dqlite__database_response__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "shares_connections",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseResponse, shares_connections),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__database_response__field_indices_by_name[] = {
   2,   /* field[2] = cluster_number */
   0,   /* field[0] = database_id */
   1,   /* field[1] = exactly_once_session */
   3,   /* field[3] = heartbeat_interval_ms */
+  4,   /* field[4] = shares_connections */
 };
 static const ProtobufCIntRange dqlite__database_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
 {
@@ -3260,7 +3325,7 @@ const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
   "Dqlite__DatabaseResponse",
   "dqlite",
   sizeof(Dqlite__DatabaseResponse),
-  4,
+  5,
   dqlite__database_response__field_descriptors,
   dqlite__database_response__field_indices_by_name,
   1,  dqlite__database_response__number_ranges,
@@ -3395,7 +3460,7 @@ const ProtobufCMessageDescriptor dqlite__result_response__descriptor =
   (ProtobufCMessageInit) dqlite__result_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__rows_response__field_descriptors[3] =
+static const ProtobufCFieldDescriptor dqlite__rows_response__field_descriptors[4] =
 {
   {
     "columns",
@@ -3433,16 +3498,29 @@ static const ProtobufCFieldDescriptor dqlite__rows_response__field_descriptors[3
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "declared_types",
+    4,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Dqlite__RowsResponse, n_declared_types),
+    offsetof(Dqlite__RowsResponse, declared_types),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__rows_response__field_indices_by_name[] = {
   0,   /* field[0] = columns */
+  3,   /* field[3] = declared_types */
   2,   /* field[2] = more */
   1,   /* field[1] = values */
 };
 static const ProtobufCIntRange dqlite__rows_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor dqlite__rows_response__descriptor =
 {
@@ -3452,7 +3530,7 @@ const ProtobufCMessageDescriptor dqlite__rows_response__descriptor =
   "Dqlite__RowsResponse",
   "dqlite",
   sizeof(Dqlite__RowsResponse),
-  3,
+  4,
   dqlite__rows_response__field_descriptors,
   dqlite__rows_response__field_indices_by_name,
   1,  dqlite__rows_response__number_ranges,

@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[38] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[40] =
 {
   {
     "request_id",
@@ -579,6 +579,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[38] =
     offsetof(Dqlite__Request, in_transaction),
     NULL,
     NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "database",
+    18,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, database),
+    NULL,
+    &protobuf_c_empty_string,
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
@@ -870,55 +882,69 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[38] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "wants_declared_types",
+    1001,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, wants_declared_types),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
-  27,   /* field[27] = add */
-  28,   /* field[28] = assign */
+  28,   /* field[28] = add */
+  29,   /* field[29] = assign */
   12,   /* field[12] = batch */
   9,   /* field[9] = cancel */
-  16,   /* field[16] = client */
+  17,   /* field[17] = client */
   11,   /* field[11] = close_session */
-  31,   /* field[31] = cluster */
-  26,   /* field[26] = connect */
-  36,   /* field[36] = delete_database */
-  33,   /* field[33] = describe */
-  30,   /* field[30] = dump */
-  35,   /* field[35] = exactly_once_acknowledged */
+  32,   /* field[32] = cluster */
+  27,   /* field[27] = connect */
+  14,   /* field[14] = database */
+  37,   /* field[37] = delete_database */
+  34,   /* field[34] = describe */
+  31,   /* field[31] = dump */
+  36,   /* field[36] = exactly_once_acknowledged */
   8,   /* field[8] = exactly_once_sequence */
   7,   /* field[7] = exactly_once_session */
-  20,   /* field[20] = exec */
-  23,   /* field[23] = exec_sql */
-  22,   /* field[22] = finalize */
+  21,   /* field[21] = exec */
+  24,   /* field[24] = exec_sql */
+  23,   /* field[23] = finalize */
   10,   /* field[10] = grant */
-  17,   /* field[17] = heartbeat */
+  18,   /* field[18] = heartbeat */
   13,   /* field[13] = in_transaction */
-  25,   /* field[25] = interrupt */
-  15,   /* field[15] = leader */
+  26,   /* field[26] = interrupt */
+  16,   /* field[16] = leader */
   5,   /* field[5] = maximum_staleness_ms */
   6,   /* field[6] = minimum_commit_index */
-  18,   /* field[18] = open */
-  19,   /* field[19] = prepare */
-  21,   /* field[21] = query */
-  24,   /* field[24] = query_sql */
+  19,   /* field[19] = open */
+  20,   /* field[20] = prepare */
+  22,   /* field[22] = query */
+  25,   /* field[25] = query_sql */
   4,   /* field[4] = read_consistency */
-  29,   /* field[29] = remove */
+  30,   /* field[30] = remove */
   0,   /* field[0] = request_id */
-  14,   /* field[14] = resolve_after */
-  37,   /* field[37] = sends_heartbeats */
+  15,   /* field[15] = resolve_after */
+  38,   /* field[38] = sends_heartbeats */
   1,   /* field[1] = session_id */
   2,   /* field[2] = timeout_ms */
-  32,   /* field[32] = transfer */
-  34,   /* field[34] = weight */
+  33,   /* field[33] = transfer */
+  39,   /* field[39] = wants_declared_types */
+  35,   /* field[35] = weight */
   3,   /* field[3] = window */
 };
 static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
 {
   { 1, 0 },
-  { 19, 14 },
-  { 276, 35 },
-  { 300, 36 },
-  { 1000, 37 },
-  { 0, 38 }
+  { 18, 14 },
+  { 276, 36 },
+  { 300, 37 },
+  { 1000, 38 },
+  { 0, 40 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -928,7 +954,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  38,
+  40,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   5,  dqlite__request__number_ranges,

@@ -70,9 +70,12 @@ public final class DqliteDatabase: Service {
         }
         var client = configuration.client
         (client.seeds, client.database, client.callTimeout) = (members, name, configuration.callTimeout)
-        self.client = DqliteClient(configuration: client, logger: logger) { [weak node] address in
-            guard let access = node?.localAccess, access.address == address.description else { return nil }
-            return EmbeddedNode(access: access)
+        client.connection.dial = client.connection.dial ?? configuration.node.dial
+        self.client = DqliteClient(configuration: client, logger: logger) { [weak node] address, limits, eventLoop in
+            guard let caller = node?.makeCaller(on: eventLoop), caller.address == address.description else {
+                return nil
+            }
+            return LocalTransport(caller: caller, limits: limits)
         }
         self.reader = LocalReader(client: self.client)
         self.name = name
@@ -171,7 +174,7 @@ public final class DqliteDatabase: Service {
     private func runClient() async throws {
         // If the node fails, `run()` reports its error.
         guard let address = try? await self.node.waitUntilReady() else { return }
-        let own = self.node.localAccess.flatMap { DqliteAddress($0.address) } ?? address
+        let own = self.node.runningAddress ?? address
         // A node that is being repaired does not know the leader yet.
         self.client.setMembers([own] + self.node.formerAddresses.filter { $0 != own })
         async let running: Void = self.client.run()
@@ -233,8 +236,8 @@ extension DqliteDatabase: DqliteQueryable {
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
         if self.isMigrating { try await self.awaitMigrations(options, file, line) }
-        if options.readConsistency?.acceptsAnyNode == true, let access = self.node.localAccess, !access.isLeader,
-            let address = DqliteAddress(access.address),
+        if options.readConsistency?.acceptsAnyNode == true, self.node.isFollowing,
+            let address = self.node.runningAddress,
             let rows = try await self.reader.query(query, at: address, options: options, file: file, line: line)
         {
             return rows

@@ -195,7 +195,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     }
 
     /// Returns the same error with another outcome.
-    func with(outcome: Outcome) -> DqliteError { self.changed { $0.outcome = outcome } }
+    package func with(outcome: Outcome) -> DqliteError { self.changed { $0.outcome = outcome } }
 
     /// Returns the same error, marked as the error of a statement in `transaction`. Does not mark it if `transaction`
     /// is `nil`.

@@ -1,10 +1,7 @@
 import ArgumentParser
 import DqliteClient
-import DqliteFraming
 import DqliteNode
-import DqliteProtocol
-import NIOCore
-import NIOPosix
+import Logging
 import Synchronization
 
 /// `dqlite backup`, which saves a copy of a database of a running cluster.
@@ -75,29 +72,27 @@ private final class Download: Sendable {
     }
 
     func run() async throws {
-        guard let host = self.address.host, let port = self.address.port else {
-            throw DumpError(description: "\(self.address) is not a TCP address")
-        }
-        let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .connect(host: host, port: port) { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
+        var configuration = DqliteConnectionConfiguration()
+        configuration.callTimeout = nil
+        let logger = Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() }
+        var size = 0
+        do throws(DqliteError) {
+            let connection = try await DqliteConnection.connect(
+                to: self.address, configuration: configuration, logger: logger)
+            defer { connection.drop() }
+            // The second file is the WAL, which is empty.
+            try await connection.dump(self.database, options: .defaults) { _, part throws(DqliteError) in
+                do {
+                    try part.withUnsafeBytes { try self.file.write($0, at: size) }
+                } catch {
+                    throw DqliteError(.cancelled, message: "\(error)")
                 }
-            }
-        try await channel.executeThenClose { inbound, outbound in
-            var request = ByteBuffer(integer: Preface.dqlite, endianness: .little)
-            try request.writeDqliteRequest(DumpRequest(name: self.database))
-            try await outbound.write(request)
-            var reader = DumpReader()
-            var size = 0
-            for try await bytes in inbound {
-                let content = try reader.receive(bytes)
-                try content.withUnsafeReadableBytes { try self.file.write($0, at: size) }
-                size += content.readableBytes
+                size += part.count
                 self.progress.withLock { $0 = .now }
-                if reader.remaining == 0 { return }
             }
-            throw DumpError(description: "the node has closed the connection before the copy was complete")
+        } catch {
+            try Task.checkCancellation()
+            throw DatabaseFailure(error: error)
         }
     }
 
@@ -119,3 +114,6 @@ private final class Download: Sendable {
         throw DumpError(description: "\(self.address) has made no progress for \(timeout); the backup was not saved")
     }
 }
+
+/// The reason why a database cannot be saved.
+private struct DumpError: Error, CustomStringConvertible { let description: String }

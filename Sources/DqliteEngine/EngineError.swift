@@ -8,6 +8,8 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     public var message: String
     /// The outcome of the write, if the request was a write.
     public var outcome: WriteOutcome
+    /// Whether the request was stopped while it waited for the write lock.
+    package var awaitedWriteLock = false
 
     public init(code: UInt64, message: String, outcome: WriteOutcome = .notCommitted) {
         self.code = code

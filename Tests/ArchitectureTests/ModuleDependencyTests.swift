@@ -11,7 +11,7 @@ import Testing
         "DqliteMembership": [],
         "DqliteRaft": [],
         "DqliteThreads": [],
-        "DqliteTransport": ["DqliteThreads", "NIOCore", "NIOPosix"],
+        "DqliteTransport": ["DqliteMembership", "DqliteThreads", "NIOCore", "NIOPosix"],
         "DqliteLog": ["DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
         "DqliteEngine": [
             "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire",
@@ -35,8 +35,8 @@ import Testing
             "ServiceLifecycle",
         ],
         "DqliteCommand": [
-            "ArgumentParser", "CSQLite", "DqliteClient", "DqliteFraming", "DqliteNode", "DqliteProtocol", "Logging",
-            "NIOCore", "NIOPosix", "QueryGeneration", "ServiceLifecycle", "UnixSignals",
+            "ArgumentParser", "CSQLite", "DqliteClient", "DqliteNode", "Logging", "NIOCore", "NIOPosix",
+            "QueryGeneration", "ServiceLifecycle", "UnixSignals",
         ],
     ]
     static let platform: Set<String> = ["Darwin", "Dispatch", "Glibc", "Musl", "Synchronization"]

@@ -65,8 +65,8 @@ struct CancellationTrialTests {
         configuration.livenessTimeout = .seconds(60)
         let client =
             transport == .sameProcess
-            ? DqliteClient(configuration: configuration, logger: logger) { _ in
-                node.localAccess.map { EmbeddedNode(access: $0) }
+            ? DqliteClient(configuration: configuration, logger: logger) { _, limits, eventLoop in
+                node.makeCaller(on: eventLoop).map { LocalTransport(caller: $0, limits: limits) }
             } : DqliteClient(configuration: configuration, logger: logger)
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { await client.run() }

@@ -3,34 +3,6 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// The receiver of a request's response.
-enum Reply: Sendable {
-    case response(Completion<ReceivedResponse>)
-    case rows(RowStream)
-
-    var isOver: Bool {
-        switch self {
-        case .response(let completion): completion.isOver
-        case .rows(let stream): stream.isAbandoned
-        }
-    }
-
-    /// Marks the request as sent. Returns `false` if it must not be sent, because it was canceled.
-    func markSent() -> Bool {
-        switch self {
-        case .response(let completion): completion.markSent()
-        case .rows(let stream): stream.markSent()
-        }
-    }
-
-    func fail(_ error: DqliteError) {
-        switch self {
-        case .response(let completion): completion.complete(.failure(error))
-        case .rows(let stream): stream.fail(error)
-        }
-    }
-}
-
 /// Performs the actions of the connection's state machine. The channel's automatic reading is off, so the handler reads
 /// only when the state machine asks for more bytes.
 final class ConnectionHandler: ChannelInboundHandler {
@@ -44,6 +16,7 @@ final class ConnectionHandler: ChannelInboundHandler {
     /// Received bytes that the state machine has not consumed.
     private(set) var inbound = ByteBuffer()
     private var context: ChannelHandlerContext?
+    private var hasBegun = false
     private var isReading = false
     private var isInRead = false
     private var needsFlush = false
@@ -73,6 +46,9 @@ final class ConnectionHandler: ChannelInboundHandler {
     }
 
     private func begin(_ context: ChannelHandlerContext) {
+        // A new channel is active before it reports that.
+        if self.hasBegun { return }
+        self.hasBegun = true
         var preface = context.channel.allocator.buffer(capacity: 8)
         preface.writeInteger(self.machine.preface, endianness: .little)
         context.write(self.wrapOutboundOut(preface), promise: nil)
@@ -130,6 +106,9 @@ final class ConnectionHandler: ChannelInboundHandler {
         // If the task was canceled before this ran, the task has already reported that nothing was sent.
         if reply.isOver { return }
         self.replies[request.id] = reply
+        if request.closedSession != 0 {
+            self.machine.abandon(session: request.closedSession, now: self.now, actions: &self.actions)
+        }
         self.machine.submit(request, actions: &self.actions)
         self.perform()
     }
@@ -188,13 +167,10 @@ final class ConnectionHandler: ChannelInboundHandler {
             self.write(bytes)
         case .control(let bytes):
             self.write(bytes)
-        case .response(let id, let response):
-            if case .response(let completion)? = self.replies.removeValue(forKey: id) {
-                completion.complete(.success(response))
-            }
+        case .response(let id, let response): self.replies.removeValue(forKey: id)?.succeed(response)
         case .late(let response, let receive): receive(response)
         case .part(let id, let part, let isLast):
-            if case .rows(let stream)? = self.replies[id] { stream.append(part, isLast: isLast) }
+            self.replies[id]?.append(part, isLast: isLast)
             if isLast { self.replies[id] = nil }
         case .fail(let id, let error):
             self.replies.removeValue(forKey: id)?.fail(error)

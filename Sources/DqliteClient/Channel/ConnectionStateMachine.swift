@@ -1,21 +1,27 @@
-import DqliteProtocol
-import NIOCore
+package import DqliteProtocol
+package import NIOCore
 
-struct OutgoingRequest {
+package struct OutgoingRequest: Sendable {
     /// The request's ID on this connection. Only the protobuf encoding sends it.
-    var id: UInt64
-    /// The complete frame.
-    var bytes: ByteBuffer
+    package var id: UInt64
+    /// The complete frame, or only the body if there is a ``header``.
+    package var bytes: ByteBuffer
+    /// The envelope of a request to a node in the same process.
+    package var header: RequestHeader?
     /// The kind of the expected response. Rows can arrive in several parts.
     var responseKind: ResponseKind
     /// Whether an Interrupt request can stop this request. This is `true` only for requests that run SQL.
     var canBeInterrupted: Bool
     /// Whether the request may change the database.
-    var mayWrite: Bool
+    package var mayWrite: Bool
     /// The deadline for the response, or for its first part.
-    var deadline: NIODeadline?
+    package var deadline: NIODeadline?
+    /// Whether the node applies the deadline to all parts.
+    var limitsAllParts = false
     /// The ID of the session in which the request waits for earlier requests, or zero if it does not wait for any.
-    var sessionID: UInt64 = 0
+    package var sessionID: UInt64 = 0
+    /// The ID of the session that the request closes, or zero.
+    package var closedSession: UInt64 = 0
     /// The SQL, or `nil` if it cannot contain several statements.
     var sql: String?
     /// Whether the request belongs to a transaction.
@@ -34,6 +40,11 @@ struct OutgoingRequest {
     }
 
     var isResult: Bool { self.responseKind == .rows }
+
+    /// Returns `true` if the request would wait forever for the rows of `result`, which only its own task can read.
+    package func waitsForItself(behind result: OutgoingRequest) -> Bool {
+        self.sessionID != 0 && self.sessionID == result.sessionID && result.reader?.isTask(self.task) == true
+    }
 }
 
 /// A response to a request. Only a response from a node in the same process is already decoded.
@@ -45,12 +56,14 @@ struct ReceivedResponse: Hashable, Sendable {
     var decoded: Response.Body?
 }
 
-/// One of the Rows responses that make up a result.
-struct ResultPart: Hashable, Sendable {
-    /// The body of a Rows response.
+/// One of the messages that make up a result or a dump.
+package struct ResultPart: Hashable, Sendable {
+    /// The body of the message.
     var body: ByteBuffer
     /// The size of the frame in bytes.
     var wireSize: Int
+
+    package init(body: ByteBuffer, wireSize: Int) { (self.body, self.wireSize) = (body, wireSize) }
 }
 
 /// An action that the connection must perform.
@@ -92,6 +105,8 @@ protocol ConnectionStateMachine {
     mutating func cancel(_ id: UInt64, now: NIODeadline, actions: inout [ConnectionAction])
     /// Records that the program has read some bytes of a result.
     mutating func consumed(_ id: UInt64, bytes: Int, actions: inout [ConnectionAction])
+    /// Ends the unread result of a session that closes, and the requests behind it.
+    mutating func abandon(session: UInt64, now: NIODeadline, actions: inout [ConnectionAction])
     /// Shows the node that the client is alive.
     mutating func heartbeat(actions: inout [ConnectionAction])
     /// Consumes all complete frames from the front of `buffer`.
@@ -105,14 +120,18 @@ protocol ConnectionStateMachine {
 /// Only the protobuf encoding has these features.
 extension ConnectionStateMachine {
     var appliedIndex: UInt64 { 0 }
+    mutating func abandon(session _: UInt64, now _: NIODeadline, actions _: inout [ConnectionAction]) {}
     mutating func heartbeat(actions _: inout [ConnectionAction]) {}
 }
 
-struct ConnectionLimits {
-    var resultWindow: Int
-    var maximumRowSize: Int
+package struct ConnectionLimits: Sendable {
+    /// How long the client waits after a write's deadline for the node to say whether the write was committed.
+    package static let outcomeTimeout = TimeAmount.seconds(1)
+
+    package var resultWindow: Int
+    package var maximumRowSize: Int
     var maximumFrameSize: Int
-    var maximumQueuedRequests: Int
+    package var maximumQueuedRequests: Int
     var interruptTimeout: TimeAmount
 
     init(_ configuration: DqliteConnectionConfiguration) {
@@ -129,18 +148,20 @@ extension DqliteError {
         DqliteError(.protocolViolation, message: message, underlyingError: underlying)
     }
 
-    static func tooManyRequests(_ limit: Int) -> DqliteError {
+    package static func tooManyRequests(_ limit: Int) -> DqliteError {
         DqliteError(.tooManyRequests, message: "\(limit) requests are already waiting on this connection")
     }
 
     /// The error of a query with a row that is larger than the client accepts.
-    static func rowTooLarge(_ size: UInt64, limit: Int, mayWrite: Bool) -> DqliteError {
+    package static func rowTooLarge(_ size: UInt64, limit: Int, mayWrite: Bool) -> DqliteError {
         DqliteError(
             .rowTooLarge, outcome: mayWrite ? .unknown : .notCommitted,
             message: "a row needs \(size) bytes, but the limit is \(limit)")
     }
 
-    static var resultNotRead: DqliteError {
+    package static var sessionIsClosed: DqliteError { DqliteError(.connectionClosed, message: "the session is closed") }
+
+    package static var resultNotRead: DqliteError {
         DqliteError(
             .resultNotRead,
             message:
@@ -148,7 +169,7 @@ extension DqliteError {
                 + "collect() the rows first, or use openSession()")
     }
 
-    static func deadlineExceeded(
+    package static func deadlineExceeded(
         wasSent: Bool, mayWrite: Bool, behindResult: Bool = false
     ) -> DqliteError {
         DqliteError(

@@ -23,8 +23,6 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         var drainDeadline: NIODeadline?
         /// The number of bytes that the node may still send.
         var granted: Int
-        /// The parts of a Files response that have arrived, if more parts follow.
-        var earlier = ByteBuffer()
         /// The number of received bytes that the program has not read.
         var unread = 0
         /// The number of bytes that the program has read and the client has not granted again.
@@ -48,6 +46,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
     /// would not run them earlier either, and an unsent request has certainly not changed anything.
     private var held: [OutgoingRequest] = []
     private var closeReason: DqliteError?
+    private var hasReceivedFiles = false
     // This ID is always odd, because the program's requests have even IDs.
     private var nextControlID: UInt64 = 1
     private(set) var nextDeadline: NIODeadline?
@@ -60,8 +59,13 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
 
     var preface: UInt64 { Preface.protobuf }
 
-    /// Always `true` until the connection closes, because the windows limit what can arrive.
-    var wantsToRead: Bool { self.closeReason == nil }
+    /// The windows limit the rows that can arrive. Dumps have no window, so only TCP can slow them down.
+    var wantsToRead: Bool {
+        guard self.closeReason == nil, self.hasReceivedFiles else { return self.closeReason == nil }
+        return !self.pending.values.contains {
+            $0.responseKind == .files && !$0.isCancelled && $0.unread >= self.limits.resultWindow
+        }
+    }
 
     mutating func submit(_ request: OutgoingRequest, actions: inout [ConnectionAction]) {
         if let closeReason = self.closeReason {
@@ -107,11 +111,19 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
     private mutating func failDeadlocks(actions: inout [ConnectionAction]) {
         self.held.removeAll { request in
             let isDeadlock = self.pending.values.contains { result in
-                result.blockedOn != nil && result.isUnreadResult && result.request.sessionID == request.sessionID
-                    && result.request.reader?.isTask(request.task) == true
+                result.blockedOn != nil && result.isUnreadResult && request.waitsForItself(behind: result.request)
             }
             if isDeadlock { actions.append(.fail(request.id, .resultNotRead)) }
             return isDeadlock
+        }
+    }
+
+    mutating func abandon(session: UInt64, now: NIODeadline, actions: inout [ConnectionAction]) {
+        let results = self.pending.values.filter(\.isUnreadResult).map(\.request)
+        for request in self.held + results where request.sessionID == session {
+            let isSent = self.pending[request.id] != nil
+            actions.append(.fail(request.id, .sessionIsClosed.with(outcome: isSent ? .unknown : .notCommitted)))
+            self.cancel(request.id, now: now, actions: &actions)
         }
     }
 
@@ -144,6 +156,10 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         // The request is no longer pending if its whole result has arrived.
         guard var request = self.pending[id], !request.isCancelled else { return }
         request.unread -= bytes
+        guard request.responseKind == .rows else {
+            self.pending[id] = request
+            return
+        }
         let excess = min(request.excess, bytes)
         request.excess -= excess
         request.returned += bytes - excess
@@ -231,11 +247,9 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
             if request.blockedOn != nil { self.failDeadlocks(actions: &actions) }
         case .files where envelope.header.more && request.responseKind == .files:
             guard !request.isCancelled else { return }
-            guard request.earlier.readableBytes + envelope.body.readableBytes < Int(Int32.max) else {
-                self.closed(.protocolViolation("the files have more than 2 GiB"), actions: &actions)
-                return
-            }
-            request.earlier.writeImmutableBuffer(envelope.body)
+            actions.append(.part(id, ResultPart(body: envelope.body, wireSize: envelope.wireSize), isLast: false))
+            request.unread += envelope.wireSize
+            self.hasReceivedFiles = true
             self.pending[id] = request
         case .some(let kind) where envelope.header.more && kind != .rows:
             // A newer version of the protocol may send additional responses. This client handles only the last one.
@@ -247,7 +261,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
             let failure = try envelope.body.protobufMessage(FailureResponse.self)
             self.pending[id] = nil
             if !request.isCancelled {
-                actions.append(.fail(id, self.error(failure, of: request)))
+                actions.append(.fail(id, DqliteError(failure, of: request.request, hasPart: request.hasPart, now: now)))
             }
             self.release(actions: &actions)
         case .rows:
@@ -279,28 +293,13 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
                 return
             }
             self.pending[id] = nil
-            var body = envelope.body
-            if request.earlier.readableBytes > 0 {
-                // The parts of a message in the protobuf encoding can be concatenated.
-                body = request.earlier
-                body.writeImmutableBuffer(envelope.body)
-            }
-            let response = ReceivedResponse(encoding: .protobuf, revision: 0, body: body)
+            let response = ReceivedResponse(encoding: .protobuf, revision: 0, body: envelope.body)
             if !request.isCancelled {
                 actions.append(.response(id, response))
             } else if let onLate = request.request.onLate {
                 actions.append(.late(response, onLate))
             }
         }
-    }
-
-    private func error(_ failure: FailureResponse, of request: Pending) -> DqliteError {
-        let error = DqliteError(failure, of: request.request)
-        // If the node interrupted the request at its deadline, the failure says whether the request was committed.
-        guard request.outcomeDeadline != nil, failure.code == FailureCode.interrupted else { return error }
-        return DqliteError(
-            .deadlineExceeded, outcome: error.outcome, message: "the node did not finish in time",
-            server: error.server)
     }
 
     private func unexpected(_ envelope: ResponseEnvelope, insteadOf kind: ResponseKind? = nil) -> DqliteError {
@@ -358,7 +357,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
             // Ask the node to stop, and wait briefly for its response, which says whether the write was committed.
             if self.pending[id]!.mayWrite {
                 self.sendCancel(id, now: now, actions: &actions)
-                let outcomeDeadline = now + min(self.limits.interruptTimeout, .seconds(1))
+                let outcomeDeadline = now + min(self.limits.interruptTimeout, ConnectionLimits.outcomeTimeout)
                 self.pending[id]!.outcomeDeadline = outcomeDeadline
                 self.noteDeadline(outcomeDeadline)
             } else {

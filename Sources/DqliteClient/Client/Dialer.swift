@@ -1,6 +1,10 @@
+package import DqliteMembership
 import DqliteProtocol
 import Logging
-import NIOCore
+package import NIOCore
+
+/// Returns a transport to the node at an address, or `nil` if it does not run in this process.
+package typealias LocalDial = @Sendable (DqliteAddress, ConnectionLimits, any EventLoop) -> (any LinkTransport)?
 
 /// Connects to nodes.
 struct Dialer: Sendable {
@@ -8,8 +12,7 @@ struct Dialer: Sendable {
     let maximumIdleConnections: Int
     let eventLoopGroup: any EventLoopGroup
     let logger: Logger
-    /// Returns the node at an address, or `nil` if it does not run in this process.
-    private let localNode: (@Sendable (DqliteAddress) -> (any LocalNode)?)?
+    private let localNode: LocalDial?
     /// Replaces TCP in tests.
     private let open: Open?
     /// The database that the client opens to recognize the leader at any address, or `nil` if it does not try that.
@@ -19,7 +22,7 @@ struct Dialer: Sendable {
 
     init(
         _ configuration: DqliteClientConfiguration, eventLoopGroup: any EventLoopGroup, logger: Logger,
-        localNode: (@Sendable (DqliteAddress) -> (any LocalNode)?)? = nil, open: Open? = nil
+        localNode: LocalDial? = nil, open: Open? = nil
     ) {
         self.localNode = localNode
         self.open = open
@@ -34,9 +37,9 @@ struct Dialer: Sendable {
     var hasLocalNode: Bool { self.localNode != nil }
 
     func connect(to address: DqliteAddress) async throws(DqliteError) -> ConnectionLink {
-        if let node = self.localNode?(address), self.configuration.encoding == .protobuf {
-            let limits = ConnectionLimits(self.configuration)
-            let transport = LocalTransport(node: node, limits: limits, eventLoop: self.eventLoopGroup.next())
+        if self.configuration.encoding == .protobuf,
+            let transport = self.localNode?(address, ConnectionLimits(self.configuration), self.eventLoopGroup.next())
+        {
             return ConnectionLink(transport: transport, encoding: .protobuf)
         }
         if let open { return try await open(address) }

@@ -40,12 +40,7 @@ public final class DqliteClient: DqliteQueryable {
     }
 
     /// Creates a client that uses a node in its own process without a socket.
-    ///
-    /// - Parameter localNode: Returns the node at an address, or `nil` if it does not run in this process.
-    package convenience init(
-        configuration: DqliteClientConfiguration, logger: Logger,
-        localNode: @escaping @Sendable (DqliteAddress) -> (any LocalNode)?
-    ) {
+    package convenience init(configuration: DqliteClientConfiguration, logger: Logger, localNode: @escaping LocalDial) {
         self.init(
             configuration: configuration,
             dialer: Dialer(

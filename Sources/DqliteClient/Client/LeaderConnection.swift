@@ -122,7 +122,7 @@ final class LeaderConnection: Sendable {
     }
 
     /// Runs a short read on the calling thread, or returns `nil` if it has to run as a request.
-    func read(_ query: DqliteQuery) -> RowMemory? { self.first.link.read(query) }
+    func read(_ query: DqliteQuery) -> RowMemory? { self.first.link.read(query, in: "") }
 
     private func openSession() async throws(DqliteError) -> DqliteConnection {
         if self.state.withLock({ $0.isRetired }) { throw Self.retired }

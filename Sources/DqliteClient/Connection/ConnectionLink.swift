@@ -3,7 +3,6 @@ import DqliteProtocol
 import DqliteTransport
 import Logging
 import NIOCore
-import NIOPosix
 import Synchronization
 
 /// A thread-safe reference to a connection.
@@ -66,7 +65,7 @@ final class ConnectionLink: Sendable {
         self.newestRevisions.withLock { $0[kind] = min($0[kind] ?? .max, revision) }
     }
 
-    func read(_ query: DqliteQuery) -> RowMemory? { self.transport.read(query) }
+    func read(_ query: DqliteQuery, in database: String) -> RowMemory? { self.transport.read(query, in: database) }
     func submit(_ request: OutgoingRequest, reply: Reply) { self.transport.submit(request, reply: reply) }
     func cancel(_ id: UInt64) { self.transport.cancel(id) }
     func consumed(_ id: UInt64, bytes: Int) { self.transport.consumed(id, bytes: bytes) }
@@ -111,25 +110,18 @@ extension ConnectionLink {
         eventLoopGroup: any EventLoopGroup, logger: Logger
     ) async throws(DqliteError) -> ConnectionLink {
         if let problem = configuration.problem { throw DqliteError(.invalidConfiguration, message: problem) }
-        let timeout = TimeAmount(configuration.connectTimeout)
-        @Sendable func configure(_ bootstrap: ClientBootstrap) -> ClientBootstrap {
-            bootstrap.channelOption(.autoRead, value: false).channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let handler = try ConnectionHandler(configuration: configuration, logger: logger)
-                    try channel.pipeline.syncOperations.addHandler(handler)
-                }
+        let connector = Connector(timeout: TimeAmount(configuration.connectTimeout), dial: configuration.dial)
+        let connected = connector.connect(to: address, on: eventLoopGroup.next())
+        let future = connected.flatMap { channel in
+            let attach: @Sendable () throws -> ConnectionLink = {
+                guard channel.isActive else { throw ChannelError.ioOnClosedChannel }
+                try channel.syncOptions?.setOption(.autoRead, value: false)
+                try channel.pipeline.syncOperations.addHandler(
+                    ConnectionHandler(configuration: configuration, logger: logger))
+                return try ConnectionLink(channel: channel, encoding: configuration.encoding.wire)
             }
-        }
-        let connected =
-            switch address.base {
-            case .hostname(let host, let port):
-                connectByTCP(host: host, port: port, timeout: timeout, on: eventLoopGroup.next(), configure: configure)
-            case .unixDomainSocket(let path):
-                configure(ClientBootstrap(group: eventLoopGroup)).connectTimeout(timeout)
-                    .connect(unixDomainSocketPath: path)
-            }
-        let future = connected.flatMapThrowing { channel in
-            try ConnectionLink(channel: channel, encoding: configuration.encoding.wire)
+            let loop = channel.eventLoop
+            return loop.inEventLoop ? loop.makeCompletedFuture(withResultOf: attach) : loop.submit(attach)
         }
         let completion = Completion<ConnectionLink>()
         future.whenComplete { result in

@@ -113,17 +113,31 @@ extension DqliteConnection {
     public func dump(
         _ database: String? = nil, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> [DqliteFile] {
-        let response = try await self.ask(DumpRequest(name: database ?? self.database), options, file, line)
-        // A large file has several parts.
         var files: [DqliteFile] = []
-        for part in response.files {
-            if files.last?.name == part.name {
-                files[files.count - 1].content.writeBytes(part.content)
-            } else {
-                files.append(DqliteFile(name: part.name, content: ByteBuffer(bytes: part.content)))
+        do throws(DqliteError) {
+            try await self.dump(database ?? self.database, options: options) { name, part throws(DqliteError) in
+                if files.last?.name != name { files.append(DqliteFile(name: name, content: ByteBuffer())) }
+                guard files[files.count - 1].content.readableBytes + part.count < Int(Int32.max) else {
+                    throw .protocolViolation("a file has more than 2 GiB")
+                }
+                files[files.count - 1].content.writeBytes(part)
             }
+        } catch {
+            throw error.at(file: file, line: line)
         }
         return files
+    }
+
+    /// Calls `body` with the name of each file of a database and each part of its content, in order. While `body` is
+    /// behind, the connection receives no other responses.
+    package func dump(
+        _ database: String, options: DqliteCallOptions, _ body: (String, [UInt8]) async throws(DqliteError) -> Void
+    ) async throws(DqliteError) {
+        try self.checkOpen()
+        try await Requester(link: self.link, configuration: self.configuration, sessionID: 0)
+            .dump(DumpRequest(name: database), options: options) { file throws(DqliteError) in
+                try await body(file.name, file.content)
+            }
     }
 
     /// Deletes a database on all nodes. This requires the protobuf encoding and a connection to the leader.

@@ -198,7 +198,7 @@ public final class DqliteConnection: DqliteQueryable {
     }
 
     /// Closes the connection without waiting.
-    func drop() {
+    package func drop() {
         guard !self.isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         if self.link.endSession() {
             self.link.close(DqliteError(.connectionClosed, message: "the connection was closed"))

@@ -1,3 +1,5 @@
+public import NIOCore
+
 /// The configuration of a connection.
 public struct DqliteConnectionConfiguration: Hashable, Sendable {
     /// An encoding of the protocol.
@@ -39,6 +41,28 @@ public struct DqliteConnectionConfiguration: Hashable, Sendable {
     public var maximumQueuedRequests = 1024
     /// The time limit for the response to a canceled request. If the node exceeds it, the client closes the connection.
     public var interruptTimeout: Duration = .seconds(10)
+    /// Connects to a node, for example through TLS or a tunnel. The default, `nil`, uses a plain socket.
+    ///
+    /// The closure receives the address of the node, and an event loop for the connection. It returns an active channel
+    /// that reads and writes values of the type `ByteBuffer`.
+    public var dial: Dial? {
+        get { self.dialBox?.dial }
+        set { self.dialBox = newValue.map { DialBox($0) } }
+    }
+    private var dialBox: DialBox?
+
+    /// See ``dial``.
+    public typealias Dial = @Sendable (_ address: String, _ eventLoop: any EventLoop) -> EventLoopFuture<any Channel>
+
+    /// Makes a closure equal to its copies.
+    private final class DialBox: Hashable, Sendable {
+        let dial: Dial
+
+        init(_ dial: @escaping Dial) { self.dial = dial }
+
+        static func == (left: DialBox, right: DialBox) -> Bool { left === right }
+        func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
+    }
 
     /// Creates a configuration with the default values.
     public init() {}

@@ -1,4 +1,5 @@
-import DqliteProtocol
+package import DqliteProtocol
+package import NIOCore
 
 extension DqliteError {
     /// Creates the error for a Failure response.
@@ -26,5 +27,29 @@ extension DqliteError {
             code, outcome: outcome, message: failure.message,
             server: ServerInfo(extendedResultCode: failure.code, message: failure.message),
             leaderHint: DqliteAddress(failure.leaderAddress))
+    }
+
+    /// Creates the error for a Failure response that may be due to the request's deadline.
+    ///
+    /// - Parameter hasPart: Whether a part of the response has arrived before.
+    package init(_ failure: FailureResponse, of request: OutgoingRequest, hasPart: Bool, now: NIODeadline) {
+        self.init(failure, of: request)
+        // The node counts whole milliseconds, so it can interrupt a request slightly before its deadline.
+        guard failure.code == FailureCode.interrupted, !hasPart || request.limitsAllParts,
+            let deadline = request.deadline, deadline <= now + .milliseconds(2)
+        else { return }
+        self =
+            failure.awaitedWriteLock
+            ? .writeLockIsHeld.with(outcome: self.outcome)
+            : DqliteError(
+                .deadlineExceeded, outcome: self.outcome, message: "the node did not finish in time",
+                server: self.server)
+    }
+
+    /// The error of a write that has waited for other writes until its deadline.
+    static var writeLockIsHeld: DqliteError {
+        let message = "database is locked: other sessions were writing until the call timed out"
+        return DqliteError(
+            .sqlite, message: message, server: ServerInfo(extendedResultCode: FailureCode.busy, message: message))
     }
 }

@@ -1,8 +1,8 @@
-import NIOCore
+package import NIOCore
 import Synchronization
 
 /// Carries the requests of a ``ConnectionLink`` to a node.
-protocol LinkTransport: Sendable {
+package protocol LinkTransport: Sendable {
     /// The event loop that provides the time and runs timers.
     var eventLoop: any EventLoop { get }
     /// Whether the node is in the same process. If so, a response can arrive before ``submit(_:reply:)`` returns.
@@ -13,7 +13,9 @@ protocol LinkTransport: Sendable {
     var appliedIndex: UInt64 { get }
 
     /// Runs a short read on the calling thread, or returns `nil` if it has to be submitted as a request.
-    func read(_ query: DqliteQuery) -> RowMemory?
+    ///
+    /// - Parameter database: The name of the database, or an empty string for the one that session 0 has opened.
+    func read(_ query: DqliteQuery, in database: String) -> RowMemory?
     func submit(_ request: OutgoingRequest, reply: Reply)
     func cancel(_ id: UInt64)
     func consumed(_ id: UInt64, bytes: Int)
@@ -40,7 +42,7 @@ struct ChannelTransport: LinkTransport {
     var isActive: Bool { self.channel.isActive }
     var closeFuture: EventLoopFuture<Void> { self.channel.closeFuture }
 
-    func read(_: DqliteQuery) -> RowMemory? { nil }
+    func read(_: DqliteQuery, in _: String) -> RowMemory? { nil }
     func submit(_ request: OutgoingRequest, reply: Reply) { self.onLoop { $0.submit(request, reply: reply) } }
     func cancel(_ id: UInt64) { self.onLoop { $0.cancel(id) } }
     func consumed(_ id: UInt64, bytes: Int) { self.onLoop { $0.consumed(id, bytes: bytes) } }

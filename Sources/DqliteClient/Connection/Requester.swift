@@ -14,6 +14,8 @@ struct Requester: Sendable {
     var inTransaction = false
     /// Whether the client sends heartbeats during transactions.
     var sendsHeartbeats = false
+    /// The database of statements without a session, or an empty string for the one that session 0 has opened.
+    var database = ""
 
     /// Sends a request that has a single response.
     ///
@@ -65,16 +67,9 @@ struct Requester: Sendable {
         _ message: Message, revision: UInt8 = 0, options: DqliteCallOptions, deadline: NIODeadline? = nil,
         sql: String? = nil, onLate: (@Sendable (Message.Response) -> Void)? = nil
     ) throws(DqliteError) -> Pending<Message> {
-        let id = self.link.makeRequestID()
         let timeout = options.timeout ?? self.configuration.callTimeout
-        var request = OutgoingRequest(
-            id: id,
-            bytes: try self.encode(
-                message, id: id, revision: revision, timeout: timeout, window: 0, options: options),
-            responseKind: Message.Response.kind, canBeInterrupted: Message.canBeInterrupted,
-            mayWrite: Message.mayWrite, deadline: deadline ?? timeout.map { self.link.now + TimeAmount($0) },
-            sessionID: self.orderedSessionID(of: message), sql: sql, isInTransaction: self.inTransaction,
-            task: ReaderTask.current)
+        var request = try self.makeRequest(message, revision: revision, timeout: timeout, options, deadline: deadline)
+        request.sql = sql
         if let onLate {
             request.onLate = { response in
                 if let response = try? response.message(as: Message.Response.self) { onLate(response) }
@@ -83,28 +78,12 @@ struct Requester: Sendable {
         let completion = Completion<ReceivedResponse>(mayWrite: Message.mayWrite, onLate: request.onLate)
         self.link.submit(request, reply: .response(completion))
         return Pending(
-            id: id, link: self.link, completion: completion, responseRevision: message.responseRevision)
+            id: request.id, link: self.link, completion: completion, responseRevision: message.responseRevision)
     }
 
     /// Sends a request without waiting for the response.
     func post<Message: RequestWithResponse>(_ message: Message) {
-        let id = self.link.makeRequestID()
-        let timeout = self.configuration.callTimeout
-        // These messages contain only numbers, so encoding them cannot fail.
-        guard
-            let bytes = try? self.encode(
-                message, id: id, revision: message.lowestRevision, timeout: timeout, window: 0, options: .defaults)
-        else { return }
-        let request = OutgoingRequest(
-            id: id, bytes: bytes, responseKind: Message.Response.kind, canBeInterrupted: false, mayWrite: false,
-            deadline: timeout.map { self.link.now + TimeAmount($0) }, sessionID: self.orderedSessionID(of: message))
-        self.link.submit(request, reply: .response(Completion<ReceivedResponse>()))
-    }
-
-    /// Returns the ID of the session in which the request waits for earlier requests. Returns zero for a request that
-    /// closes the session, because it does not wait.
-    private func orderedSessionID<Message: RequestMessage>(of _: Message) -> UInt64 {
-        Message.kind == .closeSession ? 0 : self.sessionID
+        _ = try? self.send(message, revision: message.lowestRevision, options: .defaults)
     }
 
     /// Calls `body` with the newest revision of the dqlite encoding that the node may know. If the node does not know
@@ -163,38 +142,75 @@ struct Requester: Sendable {
         {
             throw DqliteError(.invalidQuery, message: "this version of C dqlite does not support RETURNING")
         }
-        let id = self.link.makeRequestID()
-        let timeout = options.timeout ?? self.configuration.callTimeout
-        let reader = ReaderTask()
-        let request = OutgoingRequest(
-            id: id,
-            // The envelope's timeout covers the whole result. The configuration's timeout is meant for nodes that do
-            // not respond, not for programs that read slowly, so the envelope contains only the timeout of the call.
-            bytes: try self.encode(
-                message, id: id, revision: message.lowestRevision, timeout: options.timeout,
-                window: self.configuration.resultWindow, options: options),
-            responseKind: .rows, canBeInterrupted: Message.canBeInterrupted, mayWrite: Message.mayWrite,
-            deadline: deadline ?? timeout.map { self.link.now + TimeAmount($0) }, sessionID: self.sessionID,
-            isInTransaction: self.inTransaction, task: ReaderTask.current, reader: reader)
-        if Task.isCancelled { throw DqliteError(.cancelled) }
-        let stream = RowStream(id: id, link: self.link, mayWrite: Message.mayWrite, reader: reader)
+        // The envelope's timeout covers the whole result. The configuration's timeout is meant for nodes that do not
+        // respond, not for programs that read slowly, so the envelope contains only the timeout of the call.
+        let (request, stream) = try self.makeStream(message, timeout: options.timeout, options, deadline: deadline)
         let rows = RowIterator(
             stream: stream, encoding: self.link.encoding, window: self.configuration.resultWindow)
         rows.origin = origin
         origin.transaction?.opened(stream)
-        self.link.submit(request, reply: .rows(stream))
+        self.link.submit(request, reply: .parts(stream))
         try await rows.begin()
         await self.link.yieldIfNeeded()
         let columns = rows.columns ?? DqliteColumns(names: [])
         return DqliteRowSequence(columns: columns, source: RowSource(rows))
     }
 
-    private func encode<Message: RequestMessage>(
-        _ message: Message, id: UInt64, revision: UInt8, timeout: Duration?, window: Int,
-        options: DqliteCallOptions
-    ) throws(DqliteError) -> ByteBuffer {
+    /// Sends a DumpRequest, and calls `body` with each part of each file.
+    func dump(
+        _ message: DumpRequest, options: DqliteCallOptions, _ body: (File) async throws(DqliteError) -> Void
+    ) async throws(DqliteError) {
+        let (request, stream) = try self.makeStream(message, timeout: nil, options, deadline: nil)
+        self.link.submit(request, reply: .parts(stream))
+        defer { stream.cancel() }
+        while case let parts = try await stream.next(), !parts.isEmpty {
+            for part in parts {
+                let response = ReceivedResponse(encoding: self.link.encoding, revision: 0, body: part.body)
+                guard let files = try? response.message(as: FilesResponse.self).files else {
+                    throw .protocolViolation("a part of the dump is malformed")
+                }
+                for file in files { try await body(file) }
+                stream.consumed(part.wireSize)
+            }
+        }
+    }
+
+    private func makeStream<Message: RequestWithResponse>(
+        _ message: Message, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
+    ) throws(DqliteError) -> (OutgoingRequest, ResponseStream) {
+        var request = try self.makeRequest(
+            message, revision: message.lowestRevision, timeout: timeout, options, deadline: deadline)
+        if Task.isCancelled { throw DqliteError(.cancelled) }
+        let stream = ResponseStream(id: request.id, link: self.link, mayWrite: Message.mayWrite, reader: ReaderTask())
+        request.reader = stream.reader
+        return (request, stream)
+    }
+
+    /// - Parameter timeout: The time limit in the envelope.
+    private func makeRequest<Message: RequestWithResponse>(
+        _ message: Message, revision: UInt8, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
+    ) throws(DqliteError) -> OutgoingRequest {
+        let limit = options.timeout ?? self.configuration.callTimeout
+        // A request that closes its session does not wait for the earlier ones.
+        let closes = Message.kind == .closeSession
+        var request = OutgoingRequest(
+            id: self.link.makeRequestID(), bytes: ByteBuffer(), responseKind: Message.Response.kind,
+            canBeInterrupted: Message.canBeInterrupted, mayWrite: Message.mayWrite,
+            deadline: deadline ?? limit.map { self.link.now + TimeAmount($0) }, limitsAllParts: timeout != nil,
+            sessionID: closes ? 0 : self.sessionID, closedSession: closes ? self.sessionID : 0,
+            isInTransaction: self.inTransaction, task: ReaderTask.current)
+        (request.bytes, request.header) = try self.encode(
+            message, id: request.id, revision: revision, timeout: timeout, options: options)
+        return request
+    }
+
+    /// Returns the frame of a request. For a node in the same process, returns its body and its envelope instead.
+    private func encode<Message: RequestWithResponse>(
+        _ message: Message, id: UInt64, revision: UInt8, timeout: Duration?, options: DqliteCallOptions
+    ) throws(DqliteError) -> (ByteBuffer, RequestHeader?) {
         let consistency = options.readConsistency
         var buffer = ByteBuffer()
+        var header: RequestHeader?
         switch self.link.encoding {
         case .dqlite:
             guard consistency == nil else {
@@ -208,7 +224,9 @@ struct Requester: Sendable {
         case .protobuf:
             var request = Request(
                 requestID: id, sessionID: self.sessionID, timeoutMilliseconds: timeout.map(Self.milliseconds) ?? 0,
-                window: UInt64(window), inTransaction: self.inTransaction, body: message.body)
+                window: Message.Response.kind == .rows ? UInt64(self.configuration.resultWindow) : 0,
+                inTransaction: self.inTransaction, body: message.body)
+            if Message.needsDatabase { request.database = self.database }
             options.write?.mark(&request)
             request.sendsHeartbeats = self.sendsHeartbeats && (self.inTransaction || options.beginsTransaction)
             switch (consistency ?? self.configuration.readConsistency)?.base {
@@ -221,7 +239,16 @@ struct Requester: Sendable {
                 request.maximumStalenessMilliseconds =
                     maximumLag < .milliseconds(1) ? 0 : Self.milliseconds(maximumLag)
             }
-            buffer.writeEnvelope(request)
+            if self.link.isLocal {
+                header = RequestHeader(request, kind: Message.kind)
+                buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: message.protobufEncodedSize) { memory in
+                    var writer = ProtobufWriter(memory)
+                    message.encodeProtobuf(into: &writer)
+                    return writer.count
+                }
+            } else {
+                buffer.writeEnvelope(request)
+            }
         }
         // If a request exceeds the limit, the node closes the connection with all its sessions. The limit excludes the
         // frame's header and the envelope's length prefix, which has 4 bytes at this size.
@@ -233,7 +260,7 @@ struct Requester: Sendable {
                     "the request has \(buffer.readableBytes) bytes, but nodes accept at most \(Self.maximumRequestSize)"
             )
         }
-        return buffer
+        return (buffer, header)
     }
 
     /// The size in bytes of the largest frame body, and of the largest envelope, that a node accepts.

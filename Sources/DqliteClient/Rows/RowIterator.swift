@@ -37,7 +37,7 @@ struct RowOrigin: Sendable {
 
 /// Reads the rows of a result. Only one task can use it at a time. Releasing it before the end cancels the query.
 final class RowIterator {
-    private let stream: RowStream
+    private let stream: ResponseStream
     private var reader: RowReader
     private var parts: ArraySlice<ResultPart> = []
     private var current: ResultPart?
@@ -48,7 +48,7 @@ final class RowIterator {
     /// The statement that returned the rows.
     var origin: RowOrigin?
 
-    init(stream: RowStream, encoding: WireEncoding, window: Int) {
+    init(stream: ResponseStream, encoding: WireEncoding, window: Int) {
         self.stream = stream
         self.reader = RowReader(encoding: encoding)
         // Report often enough that the node does not have to pause, but do not wake the event loop for each part.

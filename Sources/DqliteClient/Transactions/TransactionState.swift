@@ -16,7 +16,7 @@ final class TransactionState: Sendable {
         /// The number of savepoints that nested transactions have created.
         var savepoints = 0
         /// The results that may not have arrived completely.
-        var results: [RowStream] = []
+        var results: [ResponseStream] = []
     }
 
     private static let lastID = Atomic<UInt64>(0)
@@ -64,7 +64,7 @@ final class TransactionState: Sendable {
     }
 
     /// Records the result of a query that is about to be sent.
-    func opened(_ result: RowStream) {
+    func opened(_ result: ResponseStream) {
         self.bufferResults()
         self.state.withLock { $0.results.append(result) }
     }
@@ -75,7 +75,7 @@ final class TransactionState: Sendable {
     /// Stops all open results, so that ROLLBACK need not wait for them.
     func cancelResults() { for result in self.openResults() { result.cancel() } }
 
-    private func openResults() -> [RowStream] {
+    private func openResults() -> [ResponseStream] {
         self.state.withLock { state in
             state.results.removeAll { !$0.isRunning }
             return state.results

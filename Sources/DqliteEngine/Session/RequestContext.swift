@@ -9,6 +9,10 @@ package struct RequestContext: Hashable, Sendable {
     package var requiresTransaction = false
     /// Whether this node's data is known to be recent enough for the request.
     package var isCurrent = false
+    /// How old the data may be if any node can run the request, or `nil` if only the leader can.
+    package var staleness: Duration?
+    /// Whether a result contains the declared types of its columns.
+    package var wantsDeclaredTypes = false
     /// The ID of an exactly-once write, or `nil` for other requests.
     package var write: WriteID?
     /// If set, the request runs nothing, and returns the response of ``write``, which was sent after this entry was
@@ -17,11 +21,15 @@ package struct RequestContext: Hashable, Sendable {
 
     package init() {}
 
-    /// Reads the envelope of a request in the protobuf encoding. A stale read needs its check of freshness first.
+    /// Reads the envelope of a request in the protobuf encoding.
     package init(_ header: RequestHeader, timeout: Duration?) {
         self.timeout = timeout
         self.requiresTransaction = header.inTransaction
         self.isCurrent = header.readConsistency == .leader || header.readConsistency == .stale
+        if header.readConsistency == .stale {
+            self.staleness = .milliseconds(Int64(clamping: header.maximumStalenessMilliseconds))
+        }
+        self.wantsDeclaredTypes = header.wantsDeclaredTypes
         guard header.exactlyOnceSession != 0 else { return }
         self.write = WriteID(session: header.exactlyOnceSession, sequence: header.exactlyOnceSequence)
         if header.resolveAfter != 0 { self.resolvesAfter = LogIndex(header.resolveAfter) }

@@ -72,6 +72,7 @@ extension StatementRunner {
         var error = EngineError(reason)
         guard let execution = self.execution else { return error }
         if execution.effects.hasCommitted { error.outcome = .committed }
+        if case .awaitsWriteLock = execution.stage { error.awaitedWriteLock = true }
         let isInAutocommit = self.connection?.isInAutocommit ?? true
         guard execution.run.hasEnded, let ended = execution.run.statement else {
             if execution.wasInTransaction, isInAutocommit { error.message += "; the transaction was rolled back" }

@@ -1,5 +1,5 @@
-import DqliteEngine
-import DqliteProtocol
+package import DqliteEngine
+package import DqliteProtocol
 import DqliteWire
 
 /// Errors that the node itself returns to clients. After any of them except ``leadershipLost``, the request has not
@@ -13,7 +13,7 @@ extension EngineError {
     static func malformed(_ message: String) -> EngineError { .rejected(FailureCode.malformedRequest, message) }
     /// A resource is in use, or a limit is reached.
     static func busy(_ message: String) -> EngineError { .rejected(FailureCode.busy, message) }
-    static func interrupted(_ message: String) -> EngineError { .rejected(FailureCode.interrupted, message) }
+    package static func interrupted(_ message: String) -> EngineError { .rejected(FailureCode.interrupted, message) }
     static func unsupported(_ message: String) -> EngineError { .rejected(FailureCode.error, message) }
 
     static var tooManyRequestBytes: EngineError {
@@ -40,8 +40,10 @@ extension EngineError {
     static var isShuttingDown: EngineError { .rejected(FailureCode.abort, "the node is shutting down") }
 
     /// The error as a response to a client.
-    var response: Response.Body {
-        .failure(FailureResponse(code: self.code, message: self.message, outcome: self.outcome))
+    package var response: Response.Body {
+        var failure = FailureResponse(code: self.code, message: self.message, outcome: self.outcome)
+        failure.awaitedWriteLock = self.awaitedWriteLock
+        return .failure(failure)
     }
 }
 

@@ -8,6 +8,8 @@ enum LocalResponse {
     case now(Response.Body)
     /// Call the closure once to start the request. It calls back with the response, on any thread.
     case later((@escaping @Sendable (Response.Body) -> Void) -> Void)
+    /// Send a copy of this database.
+    case dump(String)
 }
 
 extension NodeState {
@@ -23,7 +25,9 @@ extension NodeState {
         case .client:
             // The node does not disconnect idle clients. Announce the same timeout as dqlite.
             return .now(.welcome(WelcomeResponse(heartbeatTimeout: 15000)))
-        case .heartbeat: return .now(.empty(EmptyResponse()))
+        // The connection has already interrupted the running request.
+        case .heartbeat, .interrupt: return .now(.empty(EmptyResponse()))
+        case .dump(let dump): return .dump(dump.name)
         case .cluster(let cluster):
             guard cluster.format <= ServersResponse.highestRevision else {
                 return .now(EngineError.malformed("unrecognized cluster format \(cluster.format)").response)
@@ -58,8 +62,7 @@ extension NodeState {
                 storage.delete(database: delete.name) { respond($0.map { .empty(EmptyResponse()) }.response) }
             }
         // The connection itself handles these requests, or passes them to the engine.
-        case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .interrupt, .dump, .cancel, .grant,
-            .closeSession, .batch:
+        case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .cancel, .grant, .closeSession, .batch:
             return .now(EngineError.unknownRequest.response)
         }
     }

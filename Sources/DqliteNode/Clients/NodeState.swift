@@ -62,16 +62,6 @@ final class NodeState: Sendable {
         set { self.weightOfNode.store(newValue, ordering: .relaxed) }
     }
 
-    /// Returns the response to the OpenRequest of a session in the protobuf encoding.
-    func opened(_ session: any StorageSession) -> DatabaseResponse {
-        var response = DatabaseResponse()
-        let configuration = self.cluster.view.configuration
-        guard configuration.version >= .receipts, let number = session.beginWriteSession() else { return response }
-        response.exactlyOnceSession = number
-        response.clusterNumber = configuration.cluster?.number ?? 0
-        return response
-    }
-
     /// Copies a database for a dump. `completion` is called immediately or on an engine thread. It must keep the permit
     /// until the client has received the copy.
     func dump(
@@ -83,5 +73,23 @@ final class NodeState: Sendable {
                 .failure(.busy("\(self.limits.dumps) dumps are in progress, which is the limit; try again later")), nil)
         }
         self.storage.copy(database: database) { completion($0, permit) }
+    }
+
+    /// Returns the files of a database in one message.
+    func dumpIntoMemory(
+        database: String, completion: @escaping @Sendable (Result<FilesResponse, EngineError>) -> Void
+    ) {
+        self.dump(database: database) { result, permit in
+            switch result {
+            case .failure(let error): completion(.failure(error))
+            case .success(let copy) where copy.size >= Int(Int32.max):
+                let message = "the database has \(copy.size) bytes, but a dump must have less than 2 GiB; save a backup"
+                completion(.failure(.rejected(FailureCode.tooBig, message)))
+            case .success(let copy):
+                copy.read(at: 0, count: copy.size) { content in
+                    withExtendedLifetime(permit) { completion(content.map { FilesResponse(files: copy.files($0)) }) }
+                }
+            }
+        }
     }
 }

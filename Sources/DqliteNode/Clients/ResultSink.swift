@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// The engine calls the sink on its own threads, and the connection calls it on the event loop. Requests in the dqlite
 /// encoding have an unlimited window.
-final class ResultSink: ResponseSink, PausedResult {
+final class ResultSink: SessionSink, PausedResult {
     /// Encoded bytes for the connection.
     struct Output: Sendable {
         enum Kind: Sendable {
@@ -44,7 +44,7 @@ final class ResultSink: ResponseSink, PausedResult {
     /// promise for each write, which is too expensive for smaller parts.
     private static let smallestCounted = 16 << 10
 
-    let session: any StorageSession
+    let session: ClientSession
     private let budget: ResultBudget
     private let allocator: ByteBufferAllocator
     private let maximumSize: Int
@@ -58,7 +58,7 @@ final class ResultSink: ResponseSink, PausedResult {
     ///   - amend: Called on any thread to add to a Failure what the engine does not know.
     ///   - send: Called on the event loop to send the responses.
     init(
-        session: any StorageSession, budget: ResultBudget, maximumSize: Int, channel: any Channel,
+        session: ClientSession, budget: ResultBudget, maximumSize: Int, channel: any Channel,
         amend: @escaping @Sendable (Response.Body) -> Response.Body = { $0 },
         send: @escaping @Sendable (Output) -> Void
     ) {
@@ -125,7 +125,9 @@ final class ResultSink: ResponseSink, PausedResult {
             state.isWaiting = false
             state.window.end()
             guard error.code == FailureCode.interrupted, let reason = state.reason else { return error }
-            return EngineError(code: reason.code, message: reason.message, outcome: error.outcome)
+            var error = error
+            (error.code, error.message) = (reason.code, reason.message)
+            return error
         }
         self.end(with: self.amend(error.response))
     }

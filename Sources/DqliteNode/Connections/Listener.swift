@@ -1,3 +1,4 @@
+import DqliteTransport
 import Logging
 import NIOCore
 import NIOPosix

@@ -86,17 +86,17 @@ extension DqliteNode {
         try await Joining(member: member).leave(others)
     }
 
-    /// Returns a copy of a database with all changes that this node has applied.
+    /// Returns a copy of a database with all changes that this node has applied. It must have less than 2 GiB, and
+    /// the data directory must have space for it.
     ///
     /// - Throws: ``DqliteNodeError/Code/engine`` if the database does not exist or is too large, or if the node is
     ///   receiving a snapshot. ``DqliteNodeError/Code/stopped`` if the node is not running.
     public func dump(database: String) async throws(DqliteNodeError) -> ByteBuffer {
-        let member = try self.running()
-        guard let engine = member.engines.engine else {
-            throw DqliteNodeError(.engine, EngineError.isReceiving.message)
+        guard let node = self.clients.withLock({ $0 }) else {
+            throw DqliteNodeError(.stopped, "the node is not running")
         }
         let result = await withCheckedContinuation { continuation in
-            engine.dump(database: database) { continuation.resume(returning: $0) }
+            node.dumpIntoMemory(database: database) { continuation.resume(returning: $0) }
         }
         switch result {
         case .success(let files): return ByteBuffer(bytes: files.files.first?.content ?? [])

@@ -1,6 +1,7 @@
 import DqliteEngine
 import DqliteLog
 import DqliteRaft
+import DqliteTransport
 import NIOCore
 import NIOPosix
 
@@ -101,6 +102,8 @@ extension DqliteNodeConfiguration {
 
     /// The address under which the other members know this node.
     var ownAddress: String { (self.advertisedAddress ?? self.address).description }
+
+    var dialing: Dial { self.dial ?? Connector.dialPeer }
 
     var eventLoops: any EventLoopGroup { self.eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton }
 }

@@ -96,7 +96,7 @@ final class Member: Sendable {
             if let newest { greeter.update(newest) }
             self.greeter = greeter
             let transport = PeerTransport(
-                greeter: greeter, group: PeerEventLoop.group, dial: configuration.dial ?? dialByTCP, logger: logger)
+                greeter: greeter, group: PeerEventLoop.group, dial: configuration.dialing, logger: logger)
             self.transport = transport
             let changes = ClusterLog(start.configurations.last?.configuration, logger: logger)
             let snapshots = Snapshots()
@@ -307,7 +307,7 @@ extension Member {
 
     /// Returns the greeting of the node at an address.
     func greeting(at address: String, on eventLoop: any EventLoop) -> EventLoopFuture<PeerHello> {
-        (self.configuration.dial ?? dialByTCP)(address, eventLoop).flatMap { [greeter] channel in
+        self.configuration.dialing(address, eventLoop).flatMap { [greeter] channel in
             greeter.introduce(to: channel).always { _ in channel.close(promise: nil) }
         }
     }

@@ -1,23 +1,8 @@
 import DqliteFraming
 import DqliteProtocol
-import DqliteTransport
 import NIOCore
-import NIOPosix
-
-/// Connects to an address of the form `HOST:PORT` over TCP.
-let dialByTCP: DqliteNodeConfiguration.Dial = { address, eventLoop in
-    guard case .hostname(let host, let port)? = DqliteAddress(address)?.base else {
-        return eventLoop.makeFailedFuture(ControlClientError.address(address))
-    }
-    return connectByTCP(host: host, port: port, timeout: .seconds(2), on: eventLoop) { bootstrap in
-        (ConnectionLoss.keepAlive + ConnectionLoss.unacknowledged)
-            .reduce(bootstrap) { $0.channelOption($1.0, value: $1.1) }
-            .channelOption(.writeBufferWaterMark, value: .init(low: 256 << 10, high: 1 << 20))
-    }
-}
 
 enum ControlClientError: Error, CustomStringConvertible {
-    case address(String)
     case closed
     case timeout
     case failure(code: UInt64, message: String)
@@ -25,7 +10,6 @@ enum ControlClientError: Error, CustomStringConvertible {
 
     var description: String {
         switch self {
-        case .address(let address): "invalid address \"\(address)\": expected HOST:PORT"
         case .closed: "the connection was closed"
         case .timeout: "no response in time"
         case .failure(_, let message): message

@@ -181,7 +181,7 @@ struct Joining: Sendable {
         to address: String, _ configuration: DqliteNodeConfiguration
     ) async throws -> ControlClient {
         try await ControlClient.connect(
-            to: address, dial: configuration.dial ?? dialByTCP, on: PeerEventLoop.group.next())
+            to: address, dial: configuration.dialing, on: PeerEventLoop.group.next())
     }
 }
 

@@ -1,5 +1,6 @@
 import DqliteProtocol
 import DqliteRaft
+import DqliteTransport
 import NIOPosix
 
 /// The result of verifying and comparing all copies of a running cluster.
@@ -9,7 +10,7 @@ package struct ClusterVerification: Sendable {
     /// A sentence about the compared copies.
     package private(set) var summary = ""
 
-    private let client = CopyClient(dial: dialByTCP, eventLoops: MultiThreadedEventLoopGroup.singleton)
+    private let client = CopyClient(dial: Connector.dialPeer, eventLoops: MultiThreadedEventLoopGroup.singleton)
 
     /// Lets all members read their files, and compares their digests. No leader is needed.
     ///

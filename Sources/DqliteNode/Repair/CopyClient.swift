@@ -64,5 +64,5 @@ struct CopyClient: Sendable {
 }
 
 extension DqliteNodeConfiguration {
-    var copyClient: CopyClient { CopyClient(dial: self.dial ?? dialByTCP, eventLoops: self.eventLoops) }
+    var copyClient: CopyClient { CopyClient(dial: self.dialing, eventLoops: self.eventLoops) }
 }

@@ -11,6 +11,9 @@ final class FakeStorage: Storage {
     private let state = Mutex<[FakeSession]>([])
     let dump = Mutex<Result<FakeDump, EngineError>>(.success(FakeDump()))
     let deleted = Mutex<[String]>([])
+    private let areSessionsOver: Bool
+
+    init(areSessionsOver: Bool = false) { self.areSessionsOver = areSessionsOver }
 
     var sessions: [FakeSession] { self.state.withLock { $0 } }
 
@@ -19,6 +22,7 @@ final class FakeStorage: Storage {
     ) throws(EngineError) -> any StorageSession {
         guard database != "refused" else { throw EngineError(code: FailureCode.cannotOpen, message: "no such name") }
         let session = FakeSession(database: database, encoding: encoding, isStateless: isStateless)
+        session.state.withLock { $0.isOver = self.areSessionsOver }
         self.state.withLock { $0.append(session) }
         return session
     }

@@ -15,7 +15,7 @@ struct ProtobufHandlerTests {
     /// The response to Open. The fake engine has no exactly-once sessions.
     private static var database: Response.Body {
         var response = DatabaseResponse()
-        response.heartbeatIntervalMilliseconds = 500
+        (response.heartbeatIntervalMilliseconds, response.sharesConnections) = (500, true)
         return .database(response)
     }
 

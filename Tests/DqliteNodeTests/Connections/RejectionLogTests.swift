@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteTransport
 import Logging
 import NIOCore
 import NIOPosix
@@ -55,7 +56,7 @@ struct RejectionLogTests {
         try await withNode {
             $0.acceptedChannelInitializer = { channel in accepted.withLock { $0 = channel } }
         } _: { node in
-            let dialed = try await dialByTCP(node.address.description, PeerEventLoop.group.next()).get()
+            let dialed = try await Connector.dialPeer(node.address.description, PeerEventLoop.group.next()).get()
             defer { dialed.close(promise: nil) }
             while accepted.withLock({ $0 == nil }) { try await Task.sleep(for: .milliseconds(1)) }
             for channel in [dialed, accepted.withLock { $0! }] {

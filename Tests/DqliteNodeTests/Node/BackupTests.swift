@@ -189,7 +189,9 @@ private func withRelay(
         try await client.executeThenClose { requests, toClient in
             var requests = requests.makeAsyncIterator()
             guard let first = try await requests.next() else { return }
-            let isDump = first.getInteger(at: first.readerIndex, endianness: .little, as: UInt64.self) == Preface.dqlite
+            // Skip the preface, and the length of the first envelope.
+            let envelope = first.getSlice(at: first.readerIndex + 9, length: first.readableBytes - 9)
+            let isDump = if case .dump? = try? envelope?.protobufMessage(Request.self).body { true } else { false }
             let server = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connect(host: node.host!, port: node.port!, channelInitializer: wrap)
             try await server.executeThenClose { responses, toServer in

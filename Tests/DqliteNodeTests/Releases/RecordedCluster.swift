@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteTransport
 import Foundation
 import Logging
 import NIOCore
@@ -63,7 +64,7 @@ struct RecordedCluster {
         }
         configuration.dial = { [ports = self.ports] address, eventLoop in
             guard let port = ports[address] else { return eventLoop.makeFailedFuture(ControlClientError.closed) }
-            return dialByTCP("127.0.0.1:\(port)", eventLoop)
+            return Connector.dialPeer("127.0.0.1:\(port)", eventLoop)
         }
         return DqliteNode(configuration: configuration, logger: Self.logger)
     }

@@ -1,6 +1,7 @@
 import DqliteProtocol
 import DqliteRaft
 import Foundation
+import NIOPosix
 import Testing
 
 @testable import DqliteNode
@@ -16,7 +17,7 @@ import Testing
                 #expect(problems.count == 1 && problems[0].contains("databases/test is damaged: page "))
                 let error = await #expect(throws: DqliteNodeError.self) { try await node.node.dump(database: "test") }
                 #expect(error?.message.contains("delete nothing") == true)
-                let storage = try #require(node.node.localAccess)
+                let storage = try #require(node.node.makeCaller(on: PeerEventLoop.group.next()))
                 try storage.openSession(database: "other", isStateless: true).close {}
             }
             #expect(try Data(contentsOf: URL(filePath: path + "/databases/test")) == content)

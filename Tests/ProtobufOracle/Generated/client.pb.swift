@@ -354,6 +354,8 @@ public nonisolated struct Dqlite_ClusterRequest: Sendable {
 
   public var readsPages: Bool = false
 
+  public var listsDatabases: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -407,6 +409,8 @@ public nonisolated struct Dqlite_FailureResponse: Sendable {
   public var outcome: Dqlite_WriteOutcome = .unspecified
 
   public var leaderAddress: String = String()
+
+  public var awaitedWriteLock: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -478,6 +482,10 @@ public nonisolated struct Dqlite_ServersResponse: Sendable {
 
   public var copies: [Dqlite_CopyReport] = []
 
+  public var listsDatabases: Bool = false
+
+  public var databases: [String] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -530,6 +538,8 @@ public nonisolated struct Dqlite_DatabaseResponse: Sendable {
 
   public var heartbeatIntervalMs: UInt64 = 0
 
+  public var sharesConnections: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -577,6 +587,8 @@ public nonisolated struct Dqlite_RowsResponse: Sendable {
   public var values: [Dqlite_Value] = []
 
   public var more: Bool = false
+
+  public var declaredTypes: [Data] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1234,7 +1246,7 @@ nonisolated extension Dqlite_DeleteDatabaseRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ClusterRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0\u{3}reports_copy\0\u{3}copy_index\0\u{3}reads_pages\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0\u{3}reports_copy\0\u{3}copy_index\0\u{3}reads_pages\0\u{3}lists_databases\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1247,6 +1259,7 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
       case 3: try { try decoder.decodeSingularBoolField(value: &self.reportsCopy) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.copyIndex) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.readsPages) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.listsDatabases) }()
       default: break
       }
     }
@@ -1268,6 +1281,9 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.readsPages != false {
       try visitor.visitSingularBoolField(value: self.readsPages, fieldNumber: 5)
     }
+    if self.listsDatabases != false {
+      try visitor.visitSingularBoolField(value: self.listsDatabases, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1277,6 +1293,7 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
     if lhs.reportsCopy != rhs.reportsCopy {return false}
     if lhs.copyIndex != rhs.copyIndex {return false}
     if lhs.readsPages != rhs.readsPages {return false}
+    if lhs.listsDatabases != rhs.listsDatabases {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1374,7 +1391,7 @@ nonisolated extension Dqlite_WeightRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FailureResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1386,6 +1403,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
       case 2: try { try decoder.decodeSingularStringField(value: &self.message) }()
       case 3: try { try decoder.decodeSingularEnumField(value: &self.outcome) }()
       case 4: try { try decoder.decodeSingularStringField(value: &self.leaderAddress) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.awaitedWriteLock) }()
       default: break
       }
     }
@@ -1404,6 +1422,9 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if !self.leaderAddress.isEmpty {
       try visitor.visitSingularStringField(value: self.leaderAddress, fieldNumber: 4)
     }
+    if self.awaitedWriteLock != false {
+      try visitor.visitSingularBoolField(value: self.awaitedWriteLock, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1412,6 +1433,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if lhs.message != rhs.message {return false}
     if lhs.outcome != rhs.outcome {return false}
     if lhs.leaderAddress != rhs.leaderAddress {return false}
+    if lhs.awaitedWriteLock != rhs.awaitedWriteLock {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1554,7 +1576,7 @@ nonisolated extension Dqlite_Server: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ServersResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0\u{1}copies\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0\u{1}copies\0\u{3}lists_databases\0\u{1}databases\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1565,6 +1587,8 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.servers) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.copies) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.listsDatabases) }()
+      case 5: try { try decoder.decodeRepeatedStringField(value: &self.databases) }()
       default: break
       }
     }
@@ -1580,6 +1604,12 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
     if !self.copies.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.copies, fieldNumber: 3)
     }
+    if self.listsDatabases != false {
+      try visitor.visitSingularBoolField(value: self.listsDatabases, fieldNumber: 4)
+    }
+    if !self.databases.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.databases, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1587,6 +1617,8 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
     if lhs.servers != rhs.servers {return false}
     if lhs.version != rhs.version {return false}
     if lhs.copies != rhs.copies {return false}
+    if lhs.listsDatabases != rhs.listsDatabases {return false}
+    if lhs.databases != rhs.databases {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1679,7 +1711,7 @@ nonisolated extension Dqlite_DatabaseDigest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".DatabaseResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}exactly_once_session\0\u{3}cluster_number\0\u{3}heartbeat_interval_ms\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}exactly_once_session\0\u{3}cluster_number\0\u{3}heartbeat_interval_ms\0\u{3}shares_connections\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1691,6 +1723,7 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.exactlyOnceSession) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.clusterNumber) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.heartbeatIntervalMs) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.sharesConnections) }()
       default: break
       }
     }
@@ -1709,6 +1742,9 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
     if self.heartbeatIntervalMs != 0 {
       try visitor.visitSingularUInt64Field(value: self.heartbeatIntervalMs, fieldNumber: 4)
     }
+    if self.sharesConnections != false {
+      try visitor.visitSingularBoolField(value: self.sharesConnections, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1717,6 +1753,7 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
     if lhs.exactlyOnceSession != rhs.exactlyOnceSession {return false}
     if lhs.clusterNumber != rhs.clusterNumber {return false}
     if lhs.heartbeatIntervalMs != rhs.heartbeatIntervalMs {return false}
+    if lhs.sharesConnections != rhs.sharesConnections {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1804,7 +1841,7 @@ nonisolated extension Dqlite_ResultResponse: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RowsResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}columns\0\u{1}values\0\u{1}more\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}columns\0\u{1}values\0\u{1}more\0\u{3}declared_types\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1815,6 +1852,7 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
       case 1: try { try decoder.decodeRepeatedBytesField(value: &self.columns) }()
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.values) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.more) }()
+      case 4: try { try decoder.decodeRepeatedBytesField(value: &self.declaredTypes) }()
       default: break
       }
     }
@@ -1830,6 +1868,9 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
     if self.more != false {
       try visitor.visitSingularBoolField(value: self.more, fieldNumber: 3)
     }
+    if !self.declaredTypes.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.declaredTypes, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1837,6 +1878,7 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.columns != rhs.columns {return false}
     if lhs.values != rhs.values {return false}
     if lhs.more != rhs.more {return false}
+    if lhs.declaredTypes != rhs.declaredTypes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -117,6 +117,11 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._inTransaction = newValue}
   }
 
+  public var database: String {
+    get {_storage._database}
+    set {_uniqueStorage()._database = newValue}
+  }
+
   public var resolveAfter: UInt64 {
     get {_storage._resolveAfter}
     set {_uniqueStorage()._resolveAfter = newValue}
@@ -130,6 +135,11 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
   public var sendsHeartbeats: Bool {
     get {_storage._sendsHeartbeats}
     set {_uniqueStorage()._sendsHeartbeats = newValue}
+  }
+
+  public var wantsDeclaredTypes: Bool {
+    get {_storage._wantsDeclaredTypes}
+    set {_uniqueStorage()._wantsDeclaredTypes = newValue}
   }
 
   public var body: OneOf_Body? {
@@ -641,7 +651,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{4}\u{5}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{4}|\u{a}sends_heartbeats\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{4}|\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{c}U\u{4}\u{17}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -654,9 +664,11 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _exactlyOnceSession: UInt64 = 0
     var _exactlyOnceSequence: UInt64 = 0
     var _inTransaction: Bool = false
+    var _database: String = String()
     var _resolveAfter: UInt64 = 0
     var _exactlyOnceAcknowledged: UInt64 = 0
     var _sendsHeartbeats: Bool = false
+    var _wantsDeclaredTypes: Bool = false
     var _body: Dqlite_Request.OneOf_Body?
 
       // This property is used as the initial default value for new instances of the type.
@@ -678,9 +690,11 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _exactlyOnceSession = source._exactlyOnceSession
       _exactlyOnceSequence = source._exactlyOnceSequence
       _inTransaction = source._inTransaction
+      _database = source._database
       _resolveAfter = source._resolveAfter
       _exactlyOnceAcknowledged = source._exactlyOnceAcknowledged
       _sendsHeartbeats = source._sendsHeartbeats
+      _wantsDeclaredTypes = source._wantsDeclaredTypes
       _body = source._body
     }
   }
@@ -762,6 +776,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
           }
         }()
         case 14: try { try decoder.decodeSingularBoolField(value: &_storage._inTransaction) }()
+        case 18: try { try decoder.decodeSingularStringField(value: &_storage._database) }()
         case 19: try { try decoder.decodeSingularUInt64Field(value: &_storage._resolveAfter) }()
         case 20: try {
           var v: Dqlite_LeaderRequest?
@@ -1038,6 +1053,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
           }
         }()
         case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
+        case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
         default: break
         }
       }
@@ -1098,6 +1114,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       }
       if _storage._inTransaction != false {
         try visitor.visitSingularBoolField(value: _storage._inTransaction, fieldNumber: 14)
+      }
+      if !_storage._database.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._database, fieldNumber: 18)
       }
       if _storage._resolveAfter != 0 {
         try visitor.visitSingularUInt64Field(value: _storage._resolveAfter, fieldNumber: 19)
@@ -1194,6 +1213,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if _storage._sendsHeartbeats != false {
         try visitor.visitSingularBoolField(value: _storage._sendsHeartbeats, fieldNumber: 1000)
       }
+      if _storage._wantsDeclaredTypes != false {
+        try visitor.visitSingularBoolField(value: _storage._wantsDeclaredTypes, fieldNumber: 1001)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1213,9 +1235,11 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._exactlyOnceSession != rhs_storage._exactlyOnceSession {return false}
         if _storage._exactlyOnceSequence != rhs_storage._exactlyOnceSequence {return false}
         if _storage._inTransaction != rhs_storage._inTransaction {return false}
+        if _storage._database != rhs_storage._database {return false}
         if _storage._resolveAfter != rhs_storage._resolveAfter {return false}
         if _storage._exactlyOnceAcknowledged != rhs_storage._exactlyOnceAcknowledged {return false}
         if _storage._sendsHeartbeats != rhs_storage._sendsHeartbeats {return false}
+        if _storage._wantsDeclaredTypes != rhs_storage._wantsDeclaredTypes {return false}
         if _storage._body != rhs_storage._body {return false}
         return true
       }

@@ -471,10 +471,14 @@ struct  Dqlite__ClusterRequest
    * Whether the node reads and verifies all pages of its files before the report.
    */
   protobuf_c_boolean reads_pages;
+  /*
+   * Asks for the names of the databases. Any node responds, once it has applied all committed entries.
+   */
+  protobuf_c_boolean lists_databases;
 };
 #define DQLITE__CLUSTER_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_request__descriptor) \
-    , 0, 0, 0, 0, 0 }
+    , 0, 0, 0, 0, 0, 0 }
 
 
 /*
@@ -549,10 +553,14 @@ struct  Dqlite__FailureResponse
    * set this field. If it is empty, send a LeaderRequest.
    */
   char *leader_address;
+  /*
+   * Whether the request was waiting for the write lock, or behind other writes, when it timed out or was canceled.
+   */
+  protobuf_c_boolean awaited_write_lock;
 };
 #define DQLITE__FAILURE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__failure_response__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0 }
 
 
 /*
@@ -653,10 +661,19 @@ struct  Dqlite__ServersResponse
    */
   size_t n_copies;
   Dqlite__CopyReport **copies;
+  /*
+   * Whether the request has set `lists_databases`, and the node is new enough for it.
+   */
+  protobuf_c_boolean lists_databases;
+  /*
+   * The names of the databases in order, except for empty and deleted ones.
+   */
+  size_t n_databases;
+  char **databases;
 };
 #define DQLITE__SERVERS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__servers_response__descriptor) \
-    , 0,NULL, 0, 0,NULL }
+    , 0,NULL, 0, 0,NULL, 0, 0,NULL }
 
 
 /*
@@ -723,7 +740,7 @@ struct  Dqlite__DatabaseResponse
    */
   uint32_t database_id;
   /*
-   * Number of a new session for exactly-once writes to this database. It is valid while the node remains the leader.
+   * Number of a new session for exactly-once writes to any database. It is valid while the node remains the leader.
    * Zero if the node is not the leader, or if the cluster does not have version 3.
    */
   uint64_t exactly_once_session;
@@ -735,10 +752,14 @@ struct  Dqlite__DatabaseResponse
    * Longest time between two heartbeats in milliseconds. Zero if the node ignores heartbeats.
    */
   uint64_t heartbeat_interval_ms;
+  /*
+   * Whether the node knows the field `database` of Request.
+   */
+  protobuf_c_boolean shares_connections;
 };
 #define DQLITE__DATABASE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__database_response__descriptor) \
-    , 0, 0, 0, 0 }
+    , 0, 0, 0, 0, 0 }
 
 
 /*
@@ -815,10 +836,16 @@ struct  Dqlite__RowsResponse
    * Whether another part follows. The node sends it without a further request.
    */
   protobuf_c_boolean more;
+  /*
+   * The declared type of each column, if the request has set `wants_declared_types`. It is empty for a column without
+   * one, such as an expression. The first part contains this field, before the values.
+   */
+  size_t n_declared_types;
+  ProtobufCBinaryData *declared_types;
 };
 #define DQLITE__ROWS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__rows_response__descriptor) \
-    , 0,NULL, 0,NULL, 0 }
+    , 0,NULL, 0,NULL, 0, 0,NULL }
 
 
 /*

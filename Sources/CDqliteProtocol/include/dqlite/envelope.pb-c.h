@@ -141,6 +141,10 @@ struct  Dqlite__Request
    */
   protobuf_c_boolean in_transaction;
   /*
+   * For a statement in session 0: its database, if that is not the one that session 0 has opened.
+   */
+  char *database;
+  /*
    * If this is not zero, the node runs nothing, and returns the response of an earlier exactly-once write. The value
    * is an `applied_index` that the client had received before it sent that write.
    */
@@ -154,6 +158,10 @@ struct  Dqlite__Request
    * the write lock, the node closes the connection.
    */
   protobuf_c_boolean sends_heartbeats;
+  /*
+   * Asks for `declared_types` in the result of a query.
+   */
+  protobuf_c_boolean wants_declared_types;
   Dqlite__Request__BodyCase body_case;
   union {
     /*
@@ -197,7 +205,7 @@ struct  Dqlite__Request
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*

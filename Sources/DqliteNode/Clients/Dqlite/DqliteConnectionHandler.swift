@@ -56,7 +56,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         self.received = ByteBuffer()
         _ = self.memory.update(0)
         self.machine.drain()
-        self.database?.session.close {}
+        self.database?.session.close()
         self.database = nil
     }
 
@@ -153,24 +153,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         guard revision <= kind.message.highestRevision else {
             return self.fail(.unknownRevision(of: kind), context: context)
         }
-        if kind.message.needsDatabase {
-            guard self.node.isLeader || kind == .finalize else { return self.fail(.notLeader, context: context) }
-            guard let database = self.database else { return self.fail(.noDatabase, context: context) }
-            guard !database.session.isOver else {
-                // The engine of the session was closed to install a snapshot. Only a new connection can open the new
-                // databases.
-                self.fail(.isReceiving, context: context)
-                return self.close(context: context)
-            }
-            let framing = ResponseFraming.dqlite(revision: revision)
-            if database.session.run(kind, request.frame.body, framing, response: &self.response) {
-                return self.finish(with: self.response, isFailure: false, context: context)
-            }
-            database.begin(framing)
-            return database.session.run(
-                kind, revision: revision, request: RequestBody(buffer: request.frame.body),
-                context: RequestContext(), sink: database)
-        }
+        if kind.message.needsDatabase { return self.runStatement(kind, request.frame, context: context) }
         let message: any RequestMessage
         do throws(WireError) {
             message = try request.frame.body.withReadableMemory { bytes throws(WireError) in
@@ -182,8 +165,6 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         }
         switch message.body {
         case .open(let open): self.open(open.name, context: context)
-        case .dump(let dump): self.dump(dump.name, context: context)
-        case .interrupt: self.respond(.empty(EmptyResponse()), context: context)
         case .leader where self.isLegacy: self.respondToLegacyLeader(context: context)
         case .connect(let connect): self.rejectMember(connect, context: context)
         default:
@@ -191,12 +172,33 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         }
     }
 
-    private func open(_ name: String, context: ChannelHandlerContext) {
-        guard self.node.isLeader else { return self.fail(.notLeader, context: context) }
-        guard self.database == nil else { return self.fail(.databaseIsOpen, context: context) }
+    private func caller(_ context: ChannelHandlerContext) -> Caller {
+        Caller(node: self.node, encoding: .dqlite, eventLoop: context.eventLoop)
+    }
+
+    private func runStatement(_ kind: RequestKind, _ frame: DqliteFrame, context: ChannelHandlerContext) {
+        let framing = ResponseFraming.dqlite(revision: frame.header.revision)
         do throws(EngineError) {
-            let session = try self.node.storage.openSession(
-                database: name, encoding: .dqlite, isStateless: false, connection: nil)
+            guard let sink = self.database else {
+                if kind != .finalize { try self.caller(context).admit(RequestContext()) }
+                throw .noDatabase
+            }
+            sink.begin(framing)
+            let isDone = try sink.session.run(
+                kind, revision: frame.header.revision, body: frame.body, context: RequestContext(), sink: sink
+            ) { $0.run(kind, frame.body, framing, response: &self.response) }
+            if isDone { self.finish(with: self.response, isFailure: false, context: context) }
+        } catch {
+            self.fail(error, context: context)
+            if error == .isReceiving { self.close(context: context) }
+        }
+    }
+
+    private func open(_ name: String, context: ChannelHandlerContext) {
+        do throws(EngineError) {
+            try self.caller(context).admit(RequestContext())
+            guard self.database == nil else { throw .databaseIsOpen }
+            let session = try self.caller(context).openSession(database: name, isStateless: false)
             let connection = NIOLoopBound(self, eventLoop: context.eventLoop)
             self.database = ResultSink(
                 session: session, budget: self.budget, maximumSize: self.node.limits.frameSize, channel: context.channel
@@ -204,13 +206,6 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
             self.respond(.database(DatabaseResponse()), context: context)
         } catch {
             self.fail(error, context: context)
-        }
-    }
-
-    private func dump(_ name: String, context: ChannelHandlerContext) {
-        let connection = NIOLoopBound(self, eventLoop: context.eventLoop)
-        self.node.dump(database: name) { result, permit in
-            connection.eventLoop.execute { connection.value.send(result, permit) }
         }
     }
 
@@ -239,12 +234,17 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
 
     /// - Parameter revision: The revision of the response that the client requested.
     private func respondLocally(to request: Request.Body, revision: UInt8, context: ChannelHandlerContext) {
-        switch self.node.response(to: request) {
+        let connection = NIOLoopBound(self, eventLoop: context.eventLoop)
+        switch self.caller(context).response(to: request) {
         case .now(let response): self.respond(response, revision: revision, context: context)
         case .later(let begin):
-            let eventLoop = context.eventLoop
-            let connection = NIOLoopBound(self, eventLoop: eventLoop)
-            begin { response in eventLoop.execute { connection.value.respondLater(response, revision: revision) } }
+            begin { response in
+                connection.eventLoop.execute { connection.value.respondLater(response, revision: revision) }
+            }
+        case .dump(let name):
+            self.node.dump(database: name) { result, permit in
+                connection.eventLoop.execute { connection.value.send(result, permit) }
+            }
         }
     }
 

@@ -14,7 +14,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
-    typealias Machine = ProtobufConnectionMachine
+    typealias Machine = RequestScheduler
 
     private let node: NodeState
     private let logger: Logger
@@ -23,12 +23,9 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private var decoder: EnvelopeDecoder
     private var received = ByteBuffer()
     private var memory: RequestMemory.Share
-    /// The database that session 0 has opened. Sessions that have not opened a database use it too.
-    private var database: String?
-    /// The sinks for the results of the open engine sessions, by slot.
-    private var sinks: [Machine.Slot: ResultSink] = [:]
-    /// The IDs of the requests that are waiting for the freshness check, by slot.
-    private var unconfirmed: [Machine.Slot: UInt64] = [:]
+    /// The client and its sessions, from the time at which the handler is added until the connection is closing.
+    private var caller: Caller?
+    private var sessions: SlotSessions<ResultSink>?
     private var silence = SilenceWatch()
     private var timer: (deadline: NIODeadline, task: Scheduled<Void>)?
     /// The last response that was ready immediately. The next one reuses its memory.
@@ -50,7 +47,10 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         self.decoder = EnvelopeDecoder(maximumSize: node.limits.frameSize)
     }
 
-    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+    func handlerAdded(context: ChannelHandlerContext) {
+        let caller = Caller(node: self.node, connection: ObjectIdentifier(self), eventLoop: context.eventLoop)
+        (self.context, self.caller, self.sessions) = (context, caller, SlotSessions(caller: caller))
+    }
 
     func channelInactive(context: ChannelHandlerContext) {
         self.abandon()
@@ -66,9 +66,8 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         _ = self.memory.update(0)
         self.timer?.task.cancel()
         self.timer = nil
-        for sink in self.sinks.values { sink.session.close {} }
-        self.sinks = [:]
-        self.unconfirmed = [:]
+        self.sessions?.close()
+        (self.caller, self.sessions) = (nil, nil)
     }
 
     // MARK: Reading
@@ -117,7 +116,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             for job in self.machine.drain() { self.write(EngineError.isShuttingDown.response, to: job) }
             if event == .interrupt {
                 for slot in self.machine.runningSlots {
-                    self.interrupt(slot, reason: .interrupted("the node is shutting down"))
+                    self.sessions?[slot]?.interrupt(reason: .interrupted("the node is shutting down"))
                 }
             }
             self.flushIfNeeded()
@@ -152,7 +151,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         case .grant: return self.grant(envelope)
         case .interrupt:
             let slot = Machine.Slot.session(envelope.sessionID)
-            if self.machine.job(in: slot) != nil { self.interrupt(slot, reason: nil) }
+            if self.machine.job(in: slot) != nil { self.sessions?[slot]?.interrupt(reason: nil) }
         default: break
         }
         guard let now = self.context?.eventLoop.now else { return }
@@ -180,7 +179,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         do throws(WireError) {
             let grant: GrantRequest = try envelope.body.protobufMessage()
             guard let slot = self.machine.granted(grant.bytes, to: grant.requestID) else { return }
-            self.sinks[slot]?.grant(grant.bytes)
+            self.sessions?[slot]?.grant(grant.bytes)
         } catch {
             self.violation("\(error)")
         }
@@ -188,18 +187,10 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
 
     private func withdraw(_ requestID: UInt64, reason: EngineError) {
         switch self.machine.withdraw(requestID) {
-        case .fail(let job): self.write(reason.response, to: job)
-        case .interrupt(let slot): self.interrupt(slot, reason: reason)
+        case .fail(let job): self.write(job.withdrawn(reason).response, to: job)
+        case .interrupt(let slot): self.sessions?[slot]?.interrupt(reason: reason)
         case .ignore: break
         }
-    }
-
-    private func interrupt(_ slot: Machine.Slot, reason: EngineError?) {
-        guard self.unconfirmed.removeValue(forKey: slot) != nil else {
-            self.sinks[slot]?.interrupt(reason: reason)
-            return
-        }
-        self.finish(slot, with: (reason ?? .interrupted("interrupted")).response)
     }
 
     // MARK: Running
@@ -216,59 +207,26 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         guard kind.message.needsDatabase else {
             return self.respondLocally(to: job) { handler, response in handler.finish(slot, with: response) }
         }
-        let sink: ResultSink
+        guard let context = self.context else { return }
         do throws(EngineError) {
-            sink = try self.sink(of: slot, database: nil, job.envelope.consistency)
+            let sink = try self.sessions?.sink(for: job.envelope, in: slot) { self.makeSink($0, $1, context.channel) }
+            guard let sink else { return }
+            let applied = job.envelope.header.exactlyOnceSession == 0 ? 0 : self.node.cluster.appliedIndex.rawValue
+            sink.begin(.protobuf(requestID: job.id, appliedIndex: applied), window: job.window)
+            let (body, settings) = (job.envelope.body, job.context(at: context.eventLoop.now))
+            let isDone = try sink.session.run(kind, body: body, context: settings, sink: sink) {
+                $0.run(
+                    kind, body, .protobuf(requestID: job.id), window: job.window, isCurrent: settings.isCurrent,
+                    response: &self.response)
+            }
+            guard isDone else { return }
+            context.write(NIOAny(self.response), promise: nil)
+            self.finished(job, in: slot, isFailure: false)
         } catch {
-            return self.finish(slot, with: error.response)
+            let isOver = error == .isReceiving && self.sessions?[slot]?.session.isOver == true
+            self.finish(slot, with: error.response)
+            if isOver { self.close() }
         }
-        guard !sink.session.isOver else {
-            // The engine of the session was closed to install a snapshot. Only a new connection can open the new
-            // databases.
-            self.finish(slot, with: EngineError.isReceiving.response)
-            return self.close()
-        }
-        let applied = job.envelope.header.exactlyOnceSession == 0 ? 0 : self.node.cluster.appliedIndex.rawValue
-        sink.begin(.protobuf(requestID: job.id, appliedIndex: applied), window: job.window)
-        guard case .stale(let bound) = job.envelope.consistency, let eventLoop = self.context?.eventLoop else {
-            return self.start(job, kind, sink, in: slot)
-        }
-        self.unconfirmed[slot] = job.id
-        let handler = NIOLoopBound(self, eventLoop: eventLoop)
-        self.node.cluster.confirmFreshness(within: bound) { result in
-            eventLoop.runNow { handler.value.confirmed(result, in: slot, job.id) }
-        }
-    }
-
-    /// Starts a request after a successful freshness check, or responds with the error of the check. Does nothing if
-    /// the request was interrupted during the check.
-    private func confirmed(_ freshness: Result<Void, EngineError>, in slot: Machine.Slot, _ id: UInt64) {
-        guard self.unconfirmed[slot] == id, let job = self.machine.job(in: slot), let kind = job.envelope.kind,
-            let sink = self.sinks[slot]
-        else { return }
-        self.unconfirmed[slot] = nil
-        switch freshness {
-        case .success:
-            self.start(job, kind, sink, in: slot)
-            self.scheduleFlush()
-        case .failure(let error): self.finish(slot, with: error.response)
-        }
-    }
-
-    private func start(_ job: Machine.Job, _ kind: RequestKind, _ sink: ResultSink, in slot: Machine.Slot) {
-        var context = RequestContext(job.envelope.header, timeout: nil)
-        if !context.requiresTransaction, context.write == nil,
-            sink.session.run(
-                kind, job.envelope.body, .protobuf(requestID: job.id), window: job.window,
-                isCurrent: context.isCurrent, response: &self.response)
-        {
-            self.context?.write(NIOAny(self.response), promise: nil)
-            return self.finished(job, in: slot, isFailure: false)
-        }
-        let now = self.context?.eventLoop.now ?? .now()
-        context.timeout = job.deadline.map { max(.nanoseconds(($0 - now).nanoseconds), .zero) }
-        sink.session.run(
-            kind, revision: 0, request: RequestBody(buffer: job.envelope.body), context: context, sink: sink)
     }
 
     private func runDetached(_ job: Machine.Job) {
@@ -280,60 +238,49 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         }
     }
 
-    /// Returns the sink of a slot's session, and opens the session if necessary.
-    private func sink(
-        of slot: Machine.Slot, database: String?, _ consistency: RequestEnvelope.Consistency
-    ) throws(EngineError) -> ResultSink {
-        if consistency.needsLeader, !self.node.isLeader { throw .notLeader }
-        if let sink = self.sinks[slot] { return sink }
-        guard let context = self.context, let database = database ?? self.database else { throw .noDatabase }
-        let isStateless = if case .stateless = slot { true } else { false }
-        let session = try self.node.storage.openSession(
-            database: database, encoding: .protobuf, isStateless: isStateless, connection: ObjectIdentifier(self))
-        let connection = NIOLoopBound(self, eventLoop: context.eventLoop)
-        let sink = ResultSink(
-            session: session, budget: self.budget, maximumSize: self.node.limits.frameSize, channel: context.channel,
+    private func makeSink(_ session: ClientSession, _ slot: Machine.Slot, _ channel: any Channel) -> ResultSink {
+        let connection = NIOLoopBound(self, eventLoop: channel.eventLoop)
+        return ResultSink(
+            session: session, budget: self.budget, maximumSize: self.node.limits.frameSize, channel: channel,
             amend: { [node] in node.namingLeader(in: $0) }, send: { connection.value.send($0, in: slot) })
-        self.sinks[slot] = sink
-        return sink
     }
 
-    /// Responds, now or later, to a request that needs no engine session.
+    /// Responds, now or later, to a request that runs no statement.
     private func respondLocally(
         to job: Machine.Job, respond: @escaping (ProtobufConnectionHandler, Response.Body) -> Void
     ) {
-        let request: Request.Body
-        do throws(WireError) {
-            guard let decoded = try job.envelope.decodedBody() else {
-                return respond(self, EngineError.unknownRequest.response)
+        guard let context = self.context, let caller = self.caller else { return }
+        let response: LocalResponse
+        do throws(EngineError) {
+            let request = try job.envelope.decodedBody()
+            if case .open(let open) = request,
+                var opened = try self.sessions?.open(
+                    open.name, job.envelope, make: { self.makeSink($0, $1, context.channel) })
+            {
+                opened.heartbeatIntervalMilliseconds = UInt64(SilenceWatch.heartbeatInterval.nanoseconds / 1_000_000)
+                response = .now(.database(opened))
+            } else {
+                response = caller.response(to: request)
             }
-            request = decoded
         } catch {
-            return respond(self, EngineError.malformed("\(error)").response)
+            response = .now(error.response)
         }
-        guard let eventLoop = self.context?.eventLoop else { return }
-        let later = NIOLoopBound((self, respond), eventLoop: eventLoop)
-        switch request {
-        case .open(let open): respond(self, self.open(open.name, job.envelope))
-        case .interrupt: respond(self, .empty(EmptyResponse()))
-        case .dump(let dump):
-            let id = job.id
-            self.node.dump(database: dump.name) { result, permit in
-                eventLoop.execute {
+        let later = NIOLoopBound((self, respond), eventLoop: context.eventLoop)
+        switch response {
+        case .now(let response): respond(self, response)
+        case .later(let begin):
+            begin { response in
+                later.eventLoop.execute {
                     let (handler, respond) = later.value
-                    handler.send(result, permit, to: id) { respond(handler, $0) }
+                    respond(handler, response)
+                    handler.flushIfNeeded()
                 }
             }
-        default:
-            switch self.node.response(to: request) {
-            case .now(let response): respond(self, response)
-            case .later(let begin):
-                begin { response in
-                    eventLoop.execute {
-                        let (handler, respond) = later.value
-                        respond(handler, response)
-                        handler.flushIfNeeded()
-                    }
+        case .dump(let name):
+            self.node.dump(database: name) { [id = job.id] result, permit in
+                later.eventLoop.execute {
+                    let (handler, respond) = later.value
+                    handler.send(result, permit, to: id) { respond(handler, $0) }
                 }
             }
         }
@@ -363,26 +310,12 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         }
     }
 
-    private func open(_ name: String, _ envelope: RequestEnvelope) -> Response.Body {
-        let session = envelope.sessionID
-        let slot = session == 0 ? Machine.Slot.stateless(0) : .session(session)
-        do throws(EngineError) {
-            guard self.sinks[slot] == nil, session != 0 || self.database == nil else { throw .databaseIsOpen }
-            var response = self.node.opened(try self.sink(of: slot, database: name, envelope.consistency).session)
-            response.heartbeatIntervalMilliseconds = UInt64(SilenceWatch.heartbeatInterval.nanoseconds / 1_000_000)
-            if session == 0 { self.database = name }
-            return .database(response)
-        } catch {
-            return error.response
-        }
-    }
-
     private func closeSession(in slot: Machine.Slot) {
-        guard let sink = self.sinks.removeValue(forKey: slot), let eventLoop = self.context?.eventLoop else {
+        guard let session = self.sessions?.remove(slot), let eventLoop = self.context?.eventLoop else {
             return self.finish(slot, with: .empty(EmptyResponse()))
         }
         let handler = NIOLoopBound(self, eventLoop: eventLoop)
-        sink.session.close {
+        session.close {
             eventLoop.execute { handler.value.finish(slot, with: .empty(EmptyResponse())) }
         }
     }
@@ -429,7 +362,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         guard !self.isStarting else { return }
         self.isStarting = true
         while let slot = self.freeSlots.popLast() {
-            let keepsSession = self.sinks[slot] != nil
+            let keepsSession = self.sessions?[slot] != nil
             if !keepsSession, case .session(let id) = slot { self.silence.note(session: id, sendsHeartbeats: false) }
             if let next = self.machine.finished(slot, keepsSession: keepsSession) { self.run(next, in: slot) }
         }
@@ -505,7 +438,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private func checkSilence() {
         self.silence.isScheduled = false
         guard self.silence.check(), let context = self.context,
-            self.silence.sessions.contains(where: { self.sinks[.session($0)]?.session.wantsWriteLock == true })
+            self.silence.sessions.contains(where: { self.sessions?[.session($0)]?.session.wantsWriteLock == true })
         else { return self.scheduleSilenceCheck() }
         self.logger.warning(
             "Rolled back the transactions of a client that has stopped responding",

@@ -16,6 +16,8 @@ public struct ClusterRequest: Hashable, Sendable {
     public var copyIndex: UInt64 = 0
     /// Whether the node reads and verifies all pages of its files before the report.
     public var readsPages: Bool = false
+    /// Asks for the names of the databases. Any node responds, once it has applied all committed entries.
+    public var listsDatabases: Bool = false
 
     @inlinable
     public init(format: UInt64 = 0) {
@@ -50,6 +52,9 @@ extension ClusterRequest: DqliteMessage {
         if self.readsPages {
             throw WireEncodingError(.protobufOnly, field: "ClusterRequest.readsPages")
         }
+        if self.listsDatabases {
+            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.listsDatabases")
+        }
         return 8
     }
 
@@ -65,6 +70,7 @@ extension ClusterRequest: DqliteMessage {
         self.reportsCopy = false
         self.copyIndex = 0
         self.readsPages = false
+        self.listsDatabases = false
     }
 
     @inlinable
@@ -74,6 +80,7 @@ extension ClusterRequest: DqliteMessage {
         message.reportsCopy = false
         message.copyIndex = 0
         message.readsPages = false
+        message.listsDatabases = false
         return message
     }
 }
@@ -89,6 +96,7 @@ extension ClusterRequest: ProtobufMessage {
         if self.reportsCopy { size &+= 2 }
         if self.copyIndex != 0 { size &+= 1 &+ varintSize(self.copyIndex) }
         if self.readsPages { size &+= 2 }
+        if self.listsDatabases { size &+= 2 }
         return size
     }
 
@@ -99,6 +107,7 @@ extension ClusterRequest: ProtobufMessage {
         if self.reportsCopy { writer.varint(1, key: ProtobufKey.reportsCopy) }
         if self.copyIndex != 0 { writer.varint(self.copyIndex, key: ProtobufKey.copyIndex) }
         if self.readsPages { writer.varint(1, key: ProtobufKey.readsPages) }
+        if self.listsDatabases { writer.varint(1, key: ProtobufKey.listsDatabases) }
     }
 
     @inlinable
@@ -111,6 +120,7 @@ extension ClusterRequest: ProtobufMessage {
             case ProtobufKey.reportsCopy: self.reportsCopy = try reader.varint() != 0
             case ProtobufKey.copyIndex: self.copyIndex = try reader.varint()
             case ProtobufKey.readsPages: self.readsPages = try reader.varint() != 0
+            case ProtobufKey.listsDatabases: self.listsDatabases = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -125,5 +135,6 @@ extension ClusterRequest {
         @inlinable public static var reportsCopy: UInt32 { 24 }
         @inlinable public static var copyIndex: UInt32 { 32 }
         @inlinable public static var readsPages: UInt32 { 40 }
+        @inlinable public static var listsDatabases: UInt32 { 48 }
     }
 }

@@ -6,13 +6,15 @@ public import DqliteWire
 public struct DatabaseResponse: Hashable, Sendable {
     /// ID of the database on this connection. Always zero, because a connection or session has only one database.
     public var databaseID: UInt32
-    /// Number of a new session for exactly-once writes to this database. It is valid while the node remains the leader.
+    /// Number of a new session for exactly-once writes to any database. It is valid while the node remains the leader.
     /// Zero if the node is not the leader, or if the cluster does not have version 3.
     public var exactlyOnceSession: UInt64 = 0
     /// Random part of the cluster's ID, if there is an exactly-once session. Only that cluster can resolve its writes.
     public var clusterNumber: UInt64 = 0
     /// Longest time between two heartbeats in milliseconds. Zero if the node ignores heartbeats.
     public var heartbeatIntervalMilliseconds: UInt64 = 0
+    /// Whether the node knows the field `database` of Request.
+    public var sharesConnections: Bool = false
 
     @inlinable
     public init(databaseID: UInt32 = 0) {
@@ -41,6 +43,9 @@ extension DatabaseResponse: DqliteMessage {
         if self.heartbeatIntervalMilliseconds != 0 {
             throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.heartbeatIntervalMilliseconds")
         }
+        if self.sharesConnections {
+            throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.sharesConnections")
+        }
         return 8
     }
 
@@ -57,6 +62,7 @@ extension DatabaseResponse: DqliteMessage {
         self.exactlyOnceSession = 0
         self.clusterNumber = 0
         self.heartbeatIntervalMilliseconds = 0
+        self.sharesConnections = false
     }
 
     @inlinable
@@ -65,6 +71,7 @@ extension DatabaseResponse: DqliteMessage {
         message.exactlyOnceSession = 0
         message.clusterNumber = 0
         message.heartbeatIntervalMilliseconds = 0
+        message.sharesConnections = false
         return message
     }
 }
@@ -79,6 +86,7 @@ extension DatabaseResponse: ProtobufMessage {
         if self.exactlyOnceSession != 0 { size &+= 1 &+ varintSize(self.exactlyOnceSession) }
         if self.clusterNumber != 0 { size &+= 1 &+ varintSize(self.clusterNumber) }
         if self.heartbeatIntervalMilliseconds != 0 { size &+= 1 &+ varintSize(self.heartbeatIntervalMilliseconds) }
+        if self.sharesConnections { size &+= 2 }
         return size
     }
 
@@ -90,6 +98,7 @@ extension DatabaseResponse: ProtobufMessage {
         if self.heartbeatIntervalMilliseconds != 0 {
             writer.varint(self.heartbeatIntervalMilliseconds, key: ProtobufKey.heartbeatIntervalMilliseconds)
         }
+        if self.sharesConnections { writer.varint(1, key: ProtobufKey.sharesConnections) }
     }
 
     @inlinable
@@ -101,6 +110,7 @@ extension DatabaseResponse: ProtobufMessage {
             case ProtobufKey.exactlyOnceSession: self.exactlyOnceSession = try reader.varint()
             case ProtobufKey.clusterNumber: self.clusterNumber = try reader.varint()
             case ProtobufKey.heartbeatIntervalMilliseconds: self.heartbeatIntervalMilliseconds = try reader.varint()
+            case ProtobufKey.sharesConnections: self.sharesConnections = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -114,5 +124,6 @@ extension DatabaseResponse {
         @inlinable public static var exactlyOnceSession: UInt32 { 16 }
         @inlinable public static var clusterNumber: UInt32 { 24 }
         @inlinable public static var heartbeatIntervalMilliseconds: UInt32 { 32 }
+        @inlinable public static var sharesConnections: UInt32 { 40 }
     }
 }

@@ -14,6 +14,8 @@ public struct FailureResponse: Hashable, Sendable {
     /// For Failure 10250, the address of the leader, if the node knows that another node is the leader. Older nodes
     /// never set this field. If it is empty, send a LeaderRequest.
     public var leaderAddress: String
+    /// Whether the request was waiting for the write lock, or behind other writes, when it timed out or was canceled.
+    public var awaitedWriteLock: Bool = false
 
     @inlinable
     public init(
@@ -48,6 +50,9 @@ extension FailureResponse: DqliteMessage {
         if !self.leaderAddress.isEmpty {
             throw WireEncodingError(.protobufOnly, field: "FailureResponse.leaderAddress")
         }
+        if self.awaitedWriteLock {
+            throw WireEncodingError(.protobufOnly, field: "FailureResponse.awaitedWriteLock")
+        }
         size &+= try dqliteTextSize(self.message, field: "FailureResponse.message")
         return size
     }
@@ -64,6 +69,7 @@ extension FailureResponse: DqliteMessage {
         self.message = try reader.text()
         self.outcome = .unspecified
         self.leaderAddress = ""
+        self.awaitedWriteLock = false
     }
 
     @inlinable
@@ -71,6 +77,7 @@ extension FailureResponse: DqliteMessage {
         var message = self
         message.outcome = .unspecified
         message.leaderAddress = ""
+        message.awaitedWriteLock = false
         return message
     }
 }
@@ -85,6 +92,7 @@ extension FailureResponse: ProtobufMessage {
         if !self.message.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.message.utf8.count) }
         if self.outcome.rawValue != 0 { size &+= 1 &+ varintSize(UInt64(self.outcome.rawValue)) }
         if !self.leaderAddress.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.leaderAddress.utf8.count) }
+        if self.awaitedWriteLock { size &+= 2 }
         return size
     }
 
@@ -94,6 +102,7 @@ extension FailureResponse: ProtobufMessage {
         if !self.message.isEmpty { writer.string(self.message, key: ProtobufKey.message) }
         if self.outcome.rawValue != 0 { writer.varint(UInt64(self.outcome.rawValue), key: ProtobufKey.outcome) }
         if !self.leaderAddress.isEmpty { writer.string(self.leaderAddress, key: ProtobufKey.leaderAddress) }
+        if self.awaitedWriteLock { writer.varint(1, key: ProtobufKey.awaitedWriteLock) }
     }
 
     @inlinable
@@ -106,6 +115,7 @@ extension FailureResponse: ProtobufMessage {
             case ProtobufKey.outcome:
                 self.outcome = WriteOutcome(rawValue: UInt32(truncatingIfNeeded: try reader.varint()))
             case ProtobufKey.leaderAddress: self.leaderAddress = try reader.string()
+            case ProtobufKey.awaitedWriteLock: self.awaitedWriteLock = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -119,5 +129,6 @@ extension FailureResponse {
         @inlinable public static var message: UInt32 { 18 }
         @inlinable public static var outcome: UInt32 { 24 }
         @inlinable public static var leaderAddress: UInt32 { 34 }
+        @inlinable public static var awaitedWriteLock: UInt32 { 40 }
     }
 }

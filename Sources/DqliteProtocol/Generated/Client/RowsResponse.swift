@@ -15,6 +15,9 @@ public struct RowsResponse: Hashable, Sendable {
     public var values: [Value]
     /// Whether another part follows. The node sends it without a further request.
     public var more: Bool
+    /// The declared type of each column, if the request has set `wants_declared_types`. It is empty for a column
+    /// without one, such as an expression. The first part contains this field, before the values.
+    public var declaredTypes: [String] = []
 
     @inlinable
     public init(columns: [String] = [], values: [Value] = [], more: Bool = false) {
@@ -37,6 +40,9 @@ extension RowsResponse: DqliteMessage {
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
         var size = 16
+        if !self.declaredTypes.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "RowsResponse.declaredTypes")
+        }
         for element in self.columns { size &+= try dqliteTextSize(element, field: "RowsResponse.columns") }
         size &+= try dqliteRowsSize(
             self.values, columnCount: self.columns.count, field: "RowsResponse.values")
@@ -61,6 +67,14 @@ extension RowsResponse: DqliteMessage {
         let end = try reader.word()
         guard end == dqliteRowsDone || end == dqliteRowsPart else { throw reader.error(.invalidValue) }
         self.more = end == dqliteRowsPart
+        self.declaredTypes = []
+    }
+
+    @inlinable
+    public func reduced(to revision: UInt8) -> Self {
+        var message = self
+        message.declaredTypes = []
+        return message
     }
 }
 
@@ -73,6 +87,7 @@ extension RowsResponse: ProtobufMessage {
         for element in self.columns { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
         for element in self.values { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         if self.more { size &+= 2 }
+        for element in self.declaredTypes { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
         return size
     }
 
@@ -84,6 +99,7 @@ extension RowsResponse: ProtobufMessage {
             element.encodeProtobufWithLength(into: &writer)
         }
         if self.more { writer.varint(1, key: ProtobufKey.more) }
+        for element in self.declaredTypes { writer.string(element, key: ProtobufKey.declaredTypes) }
     }
 
     @inlinable
@@ -98,6 +114,9 @@ extension RowsResponse: ProtobufMessage {
                 reader.reserveCapacity(of: &self.values, key: key)
                 self.values.append(try reader.nestedMessage())
             case ProtobufKey.more: self.more = try reader.varint() != 0
+            case ProtobufKey.declaredTypes:
+                reader.reserveCapacity(of: &self.declaredTypes, key: key)
+                self.declaredTypes.append(try reader.string())
             default: try reader.skip(key)
             }
         }
@@ -110,5 +129,6 @@ extension RowsResponse {
         @inlinable public static var columns: UInt32 { 10 }
         @inlinable public static var values: UInt32 { 18 }
         @inlinable public static var more: UInt32 { 24 }
+        @inlinable public static var declaredTypes: UInt32 { 34 }
     }
 }

@@ -11,6 +11,10 @@ public struct ServersResponse: Hashable, Sendable {
     public var version: UInt64 = 0
     /// One report if the request has set `reports_copy`. None if the node is too old for it.
     public var copies: [CopyReport] = []
+    /// Whether the request has set `lists_databases`, and the node is new enough for it.
+    public var listsDatabases: Bool = false
+    /// The names of the databases in order, except for empty and deleted ones.
+    public var databases: [String] = []
 
     @inlinable
     public init(servers: [Server] = []) {
@@ -38,6 +42,12 @@ extension ServersResponse: DqliteMessage {
         if !self.copies.isEmpty {
             throw WireEncodingError(.protobufOnly, field: "ServersResponse.copies")
         }
+        if self.listsDatabases {
+            throw WireEncodingError(.protobufOnly, field: "ServersResponse.listsDatabases")
+        }
+        if !self.databases.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "ServersResponse.databases")
+        }
         for element in self.servers { size &+= try element.dqliteEncodedSize(revision: revision) }
         return size
     }
@@ -56,6 +66,8 @@ extension ServersResponse: DqliteMessage {
         for _ in 0..<serversCount { self.servers.append(try Server(dqlite: &reader, revision: revision)) }
         self.version = 0
         self.copies = []
+        self.listsDatabases = false
+        self.databases = []
     }
 
     @inlinable
@@ -64,6 +76,8 @@ extension ServersResponse: DqliteMessage {
         message.servers = message.servers.map { $0.reduced(to: revision) }
         message.version = 0
         message.copies = []
+        message.listsDatabases = false
+        message.databases = []
         return message
     }
 }
@@ -77,6 +91,8 @@ extension ServersResponse: ProtobufMessage {
         for element in self.servers { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         if self.version != 0 { size &+= 1 &+ varintSize(self.version) }
         for element in self.copies { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
+        if self.listsDatabases { size &+= 2 }
+        for element in self.databases { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
         return size
     }
 
@@ -85,6 +101,8 @@ extension ServersResponse: ProtobufMessage {
         for element in self.servers { writer.message(element, key: ProtobufKey.servers) }
         if self.version != 0 { writer.varint(self.version, key: ProtobufKey.version) }
         for element in self.copies { writer.message(element, key: ProtobufKey.copies) }
+        if self.listsDatabases { writer.varint(1, key: ProtobufKey.listsDatabases) }
+        for element in self.databases { writer.string(element, key: ProtobufKey.databases) }
     }
 
     @inlinable
@@ -99,6 +117,10 @@ extension ServersResponse: ProtobufMessage {
             case ProtobufKey.copies:
                 reader.reserveCapacity(of: &self.copies, key: key)
                 self.copies.append(try reader.nestedMessage())
+            case ProtobufKey.listsDatabases: self.listsDatabases = try reader.varint() != 0
+            case ProtobufKey.databases:
+                reader.reserveCapacity(of: &self.databases, key: key)
+                self.databases.append(try reader.string())
             default: try reader.skip(key)
             }
         }
@@ -111,5 +133,7 @@ extension ServersResponse {
         @inlinable public static var servers: UInt32 { 10 }
         @inlinable public static var version: UInt32 { 16 }
         @inlinable public static var copies: UInt32 { 26 }
+        @inlinable public static var listsDatabases: UInt32 { 32 }
+        @inlinable public static var databases: UInt32 { 42 }
     }
 }

@@ -95,6 +95,8 @@ public struct Request: Hashable, Sendable {
     /// The request belongs to the session's open transaction. If that transaction has ended, the node rejects the
     /// request with Failure 516 and the outcome "not committed" instead of running it in autocommit mode.
     public var inTransaction: Bool
+    /// For a statement in session 0: its database, if that is not the one that session 0 has opened.
+    public var database: String = ""
     /// If this is not zero, the node runs nothing, and returns the response of an earlier exactly-once write. The value
     /// is an `applied_index` that the client had received before it sent that write.
     public var resolveAfter: UInt64 = 0
@@ -103,6 +105,8 @@ public struct Request: Hashable, Sendable {
     /// The client sends heartbeats until the next request of this session. If they stop while the session has or awaits
     /// the write lock, the node closes the connection.
     public var sendsHeartbeats: Bool = false
+    /// Asks for `declared_types` in the result of a query.
+    public var wantsDeclaredTypes: Bool = false
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
     public var body: Body?
@@ -157,9 +161,11 @@ extension Request: ProtobufMessage {
         if self.exactlyOnceSession != 0 { size &+= 1 &+ varintSize(self.exactlyOnceSession) }
         if self.exactlyOnceSequence != 0 { size &+= 1 &+ varintSize(self.exactlyOnceSequence) }
         if self.inTransaction { size &+= 2 }
+        if !self.database.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.database.utf8.count) }
         if self.resolveAfter != 0 { size &+= 2 &+ varintSize(self.resolveAfter) }
         if self.exactlyOnceAcknowledged != 0 { size &+= 2 &+ varintSize(self.exactlyOnceAcknowledged) }
         if self.sendsHeartbeats { size &+= 3 }
+        if self.wantsDeclaredTypes { size &+= 3 }
         if let body = self.body { size &+= body.protobufFieldSize }
         return size
     }
@@ -184,11 +190,13 @@ extension Request: ProtobufMessage {
             writer.varint(self.exactlyOnceSequence, key: ProtobufKey.exactlyOnceSequence)
         }
         if self.inTransaction { writer.varint(1, key: ProtobufKey.inTransaction) }
+        if !self.database.isEmpty { writer.string(self.database, key: ProtobufKey.database) }
         if self.resolveAfter != 0 { writer.varint(self.resolveAfter, key: ProtobufKey.resolveAfter) }
         if self.exactlyOnceAcknowledged != 0 {
             writer.varint(self.exactlyOnceAcknowledged, key: ProtobufKey.exactlyOnceAcknowledged)
         }
         if self.sendsHeartbeats { writer.varint(1, key: ProtobufKey.sendsHeartbeats) }
+        if self.wantsDeclaredTypes { writer.varint(1, key: ProtobufKey.wantsDeclaredTypes) }
         self.body?.encodeProtobufField(into: &writer)
     }
 
@@ -208,9 +216,11 @@ extension Request: ProtobufMessage {
             case ProtobufKey.exactlyOnceSession: self.exactlyOnceSession = try reader.varint()
             case ProtobufKey.exactlyOnceSequence: self.exactlyOnceSequence = try reader.varint()
             case ProtobufKey.inTransaction: self.inTransaction = try reader.varint() != 0
+            case ProtobufKey.database: self.database = try reader.string()
             case ProtobufKey.resolveAfter: self.resolveAfter = try reader.varint()
             case ProtobufKey.exactlyOnceAcknowledged: self.exactlyOnceAcknowledged = try reader.varint()
             case ProtobufKey.sendsHeartbeats: self.sendsHeartbeats = try reader.varint() != 0
+            case ProtobufKey.wantsDeclaredTypes: self.wantsDeclaredTypes = try reader.varint() != 0
             default:
                 if let body = try Body(protobuf: &reader, key: key, after: self.body) {
                     self.body = body
@@ -235,9 +245,11 @@ extension Request {
         @inlinable public static var exactlyOnceSession: UInt32 { 64 }
         @inlinable public static var exactlyOnceSequence: UInt32 { 72 }
         @inlinable public static var inTransaction: UInt32 { 112 }
+        @inlinable public static var database: UInt32 { 146 }
         @inlinable public static var resolveAfter: UInt32 { 152 }
         @inlinable public static var exactlyOnceAcknowledged: UInt32 { 2208 }
         @inlinable public static var sendsHeartbeats: UInt32 { 8000 }
+        @inlinable public static var wantsDeclaredTypes: UInt32 { 8008 }
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }

@@ -30,6 +30,8 @@ public struct RequestHeader: Hashable, Sendable {
     /// The request belongs to the session's open transaction. If that transaction has ended, the node rejects the
     /// request with Failure 516 and the outcome "not committed" instead of running it in autocommit mode.
     public var inTransaction: Bool = false
+    /// For a statement in session 0: its database, if that is not the one that session 0 has opened.
+    public var database: String = ""
     /// If this is not zero, the node runs nothing, and returns the response of an earlier exactly-once write. The value
     /// is an `applied_index` that the client had received before it sent that write.
     public var resolveAfter: UInt64 = 0
@@ -38,6 +40,8 @@ public struct RequestHeader: Hashable, Sendable {
     /// The client sends heartbeats until the next request of this session. If they stop while the session has or awaits
     /// the write lock, the node closes the connection.
     public var sendsHeartbeats: Bool = false
+    /// Asks for `declared_types` in the result of a query.
+    public var wantsDeclaredTypes: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     public var kind: RequestKind?
     /// The position of the body in the bytes of the envelope.
@@ -66,9 +70,11 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.exactlyOnceSession: self.exactlyOnceSession = try reader.varint()
             case Request.ProtobufKey.exactlyOnceSequence: self.exactlyOnceSequence = try reader.varint()
             case Request.ProtobufKey.inTransaction: self.inTransaction = try reader.varint() != 0
+            case Request.ProtobufKey.database: self.database = try reader.string()
             case Request.ProtobufKey.resolveAfter: self.resolveAfter = try reader.varint()
             case Request.ProtobufKey.exactlyOnceAcknowledged: self.exactlyOnceAcknowledged = try reader.varint()
             case Request.ProtobufKey.sendsHeartbeats: self.sendsHeartbeats = try reader.varint() != 0
+            case Request.ProtobufKey.wantsDeclaredTypes: self.wantsDeclaredTypes = try reader.varint() != 0
             default:
                 if let kind = RequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
@@ -81,5 +87,26 @@ public struct RequestHeader: Hashable, Sendable {
                 }
             }
         }
+    }
+
+    /// Copies the fields of an envelope that is not encoded. ``body`` stays empty.
+    @inlinable
+    public init(_ envelope: Request, kind: RequestKind) {
+        self.requestID = envelope.requestID
+        self.sessionID = envelope.sessionID
+        self.timeoutMilliseconds = envelope.timeoutMilliseconds
+        self.window = envelope.window
+        self.readConsistency = envelope.readConsistency
+        self.maximumStalenessMilliseconds = envelope.maximumStalenessMilliseconds
+        self.minimumCommitIndex = envelope.minimumCommitIndex
+        self.exactlyOnceSession = envelope.exactlyOnceSession
+        self.exactlyOnceSequence = envelope.exactlyOnceSequence
+        self.inTransaction = envelope.inTransaction
+        self.database = envelope.database
+        self.resolveAfter = envelope.resolveAfter
+        self.exactlyOnceAcknowledged = envelope.exactlyOnceAcknowledged
+        self.sendsHeartbeats = envelope.sendsHeartbeats
+        self.wantsDeclaredTypes = envelope.wantsDeclaredTypes
+        self.kind = kind
     }
 }

@@ -19,7 +19,7 @@ package final class LocalReader: Sendable {
         do throws(DqliteError) {
             return try await connection.query(query, options: options, file: file, line: line)
         } catch {
-            guard error.isTemporary else { throw error }
+            guard error.isTemporary || error.isAboutSession else { throw error }
             // Other errors do not concern the connection, which may still return rows to other tasks.
             if error.isAboutSession { await self.close(connection) }
             return nil
@@ -52,6 +52,7 @@ package final class LocalReader: Sendable {
 extension DqliteError {
     /// Whether the session has ended, for example because the node installs a snapshot.
     fileprivate var isAboutSession: Bool {
-        self.code == .connectionClosed || self.server?.extendedResultCode == FailureCode.abort
+        self.code == .connectionClosed
+            || [FailureCode.abort, FailureCode.cannotOpen].contains(self.server?.extendedResultCode)
     }
 }

@@ -1,10 +1,10 @@
 import NIOCore
 import Synchronization
 
-/// Passes the parts of a result from the event loop to the task that reads them.
+/// Passes the parts of a result or a dump from the event loop to the task that reads them.
 ///
 /// The window of the connection limits the number of bytes that this object keeps, unless ``buffer()`` was called.
-final class RowStream: Sendable {
+final class ResponseStream: Sendable {
     typealias Outcome = Result<[ResultPart], DqliteError>
 
     private struct State {
@@ -26,7 +26,7 @@ final class RowStream: Sendable {
         /// Returns the number of bytes to report as read, so that the node sends more.
         mutating func takeAdvance() -> Int {
             guard self.isBuffering, self.end == nil else { return 0 }
-            let bytes = max(0, min(self.unread, RowStream.maximumBuffer) - self.advance)
+            let bytes = max(0, min(self.unread, ResponseStream.maximumBuffer) - self.advance)
             self.advance += bytes
             return bytes
         }

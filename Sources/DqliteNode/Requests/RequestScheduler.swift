@@ -1,11 +1,12 @@
-import DqliteEngine
+package import DqliteEngine
 import DqliteProtocol
-import NIOCore
+package import NIOCore
 
-/// The state of a connection in the protobuf encoding: which requests are running or waiting.
-struct ProtobufConnectionMachine {
+/// Decides which requests of a connection run, and which wait. Sockets with the protobuf encoding use it, and so do
+/// clients in the node's own process.
+package struct RequestScheduler {
     /// A slot that runs one request at a time.
-    enum Slot: Hashable, Sendable {
+    package enum Slot: Hashable, Sendable {
         case session(UInt64)
         /// One of the slots of session 0, whose requests run concurrently. The first slot has the number 0.
         case stateless(Int)
@@ -15,9 +16,9 @@ struct ProtobufConnectionMachine {
     static let defaultWindow: UInt64 = 1 << 20
 
     /// A request that has not received its last response.
-    struct Job: Sendable {
-        var envelope: RequestEnvelope
-        var arrival: NIODeadline
+    package struct Job: Sendable {
+        package var envelope: RequestEnvelope
+        package var arrival: NIODeadline
         /// When the client stops waiting for the response.
         var deadline: NIODeadline?
         /// The number of result bytes that the client granted before the request started.
@@ -25,7 +26,19 @@ struct ProtobufConnectionMachine {
 
         fileprivate var state = JobState.waiting
 
-        var id: UInt64 { self.envelope.requestID }
+        package var id: UInt64 { self.envelope.requestID }
+
+        /// Returns the settings for the engine, with the time that is left.
+        package func context(at now: NIODeadline) -> RequestContext {
+            RequestContext(self.envelope.header, timeout: self.deadline.map { max(Duration($0 - now), .zero) })
+        }
+
+        /// Returns the error of a request that is withdrawn while it waits.
+        package func withdrawn(_ reason: EngineError) -> EngineError {
+            var error = reason
+            error.awaitedWriteLock = self.envelope.sessionID == 0 && self.envelope.isWrite
+            return error
+        }
     }
 
     fileprivate enum JobState: Sendable {
@@ -36,7 +49,7 @@ struct ProtobufConnectionMachine {
     }
 
     /// The action for a request that has arrived.
-    enum Admission {
+    package enum Admission {
         case run(Job, Slot)
         /// Run the request now, without a slot.
         case detach(Job)
@@ -59,7 +72,7 @@ struct ProtobufConnectionMachine {
     private let limits: DqliteNodeConfiguration.Limits
     private var isDraining = false
 
-    init(limits: DqliteNodeConfiguration.Limits) {
+    package init(limits: DqliteNodeConfiguration.Limits) {
         self.limits = limits
         self.stateless = StatelessSlots(limit: limits.statelessRequestsPerConnection)
     }
@@ -67,10 +80,13 @@ struct ProtobufConnectionMachine {
     /// Whether the connection can be closed after ``drain()``.
     var isDrained: Bool { self.isDraining && self.jobs.isEmpty }
 
+    /// The number of sessions other than session 0.
+    package var sessionCount: Int { self.sessions.count }
+
     // MARK: Requests
 
     /// Decides what to do with a request that has arrived. Do not call this for Cancel and Grant.
-    mutating func received(_ envelope: RequestEnvelope, now: NIODeadline) -> Admission {
+    package mutating func received(_ envelope: RequestEnvelope, now: NIODeadline) -> Admission {
         let id = envelope.requestID
         guard id != 0 else { return .violation("the request ID is zero") }
         guard self.jobs[id] == nil else { return .violation("request ID \(id) is in use") }
@@ -103,7 +119,7 @@ struct ProtobufConnectionMachine {
         case .some(let kind) where kind.message.needsDatabase: break
         default: return .detach(self.add(job, .detached))
         }
-        guard let number = self.stateless.add(job.id, isWrite: job.envelope.isWrite) else {
+        guard let number = self.stateless.add(job.id, to: .init(job.envelope)) else {
             _ = self.add(job, .waiting)
             return .wait
         }
@@ -132,7 +148,7 @@ struct ProtobufConnectionMachine {
     }
 
     /// Returns the request that runs in a slot, or `nil` if the slot is free.
-    func job(in slot: Slot) -> Job? {
+    package func job(in slot: Slot) -> Job? {
         switch slot {
         case .session(let id): self.sessions[id]?.running.flatMap { self.jobs[$0] }
         case .stateless(let index): self.stateless[index].flatMap { self.jobs[$0] }
@@ -140,7 +156,7 @@ struct ProtobufConnectionMachine {
     }
 
     /// Returns the request with an ID, or `nil` if it has ended.
-    func job(id: UInt64) -> Job? { self.jobs[id] }
+    package func job(id: UInt64) -> Job? { self.jobs[id] }
 
     // MARK: Ending requests
 
@@ -149,7 +165,7 @@ struct ProtobufConnectionMachine {
     /// - Parameter keepsSession: Whether the engine has state for the session. Otherwise, the session ends with its
     ///   last request.
     /// - Returns: The next request, which now runs in the slot, or `nil` if none is waiting.
-    mutating func finished(_ slot: Slot, keepsSession: Bool) -> Job? {
+    package mutating func finished(_ slot: Slot, keepsSession: Bool) -> Job? {
         guard let job = self.job(in: slot) else { return nil }
         self.forget(job)
         switch slot {
@@ -165,7 +181,7 @@ struct ProtobufConnectionMachine {
     /// Records that the result in a slot may have to wait for its reader.
     ///
     /// - Returns: A request that no longer waits for that result, and the slot in which it now runs.
-    mutating func streams(in slot: Slot) -> (Job, Slot)? {
+    package mutating func streams(in slot: Slot) -> (Job, Slot)? {
         guard case .stateless(let index) = slot, let (id, other) = self.stateless.giveUpTurn(index) else { return nil }
         return (self.start(id, in: .stateless(other)), .stateless(other))
     }
@@ -176,7 +192,7 @@ struct ProtobufConnectionMachine {
     }
 
     /// Ends a request that runs without a slot.
-    mutating func finishedDetached(_ id: UInt64) {
+    package mutating func finishedDetached(_ id: UInt64) {
         if let job = self.jobs[id] { self.forget(job) }
     }
 
@@ -186,7 +202,7 @@ struct ProtobufConnectionMachine {
     }
 
     /// The action for a request that was canceled.
-    enum Withdrawal {
+    package enum Withdrawal {
         /// The request has not started. Respond with an error.
         case fail(Job)
         case interrupt(Slot)
@@ -195,7 +211,7 @@ struct ProtobufConnectionMachine {
     }
 
     /// Cancels a request. Call this when the client cancels it or its deadline has passed.
-    mutating func withdraw(_ id: UInt64) -> Withdrawal {
+    package mutating func withdraw(_ id: UInt64) -> Withdrawal {
         guard let job = self.jobs[id] else { return .ignore }
         switch job.state {
         case .running(let slot): return .interrupt(slot)
@@ -203,7 +219,7 @@ struct ProtobufConnectionMachine {
         case .waiting:
             self.forget(job)
             if job.envelope.sessionID == 0 {
-                self.stateless.removeWaiting(id)
+                self.stateless.removeWaiting(id, from: .init(job.envelope))
             } else {
                 self.sessions[job.envelope.sessionID]!.waiting.removeAll { $0 == id }
             }

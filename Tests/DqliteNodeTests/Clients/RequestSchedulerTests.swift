@@ -7,8 +7,8 @@ import Testing
 
 @testable import DqliteNode
 
-struct ProtobufConnectionMachineTests {
-    private typealias Machine = ProtobufConnectionMachine
+struct RequestSchedulerTests {
+    private typealias Machine = RequestScheduler
     private let start = NIODeadline.uptimeNanoseconds(1_000_000_000)
 
     private func envelope(
@@ -119,7 +119,7 @@ struct ProtobufConnectionMachineTests {
     /// A request with an unknown critical field is rejected, whatever the field's type.
     @Test func rejectsUnknownCriticalFields() throws {
         var machine = Machine(limits: .init())
-        for field: UInt8 in 15...18 {
+        for field: UInt8 in 15...17 {
             // From field 16 on, keys have two bytes.
             let keys: [[UInt8]] = [UInt16(0), 2].map { type in
                 let key = UInt16(field) << 3 | type
@@ -223,8 +223,8 @@ struct ProtobufConnectionMachineTests {
 
 struct Unexpected: Error {}
 
-extension ProtobufConnectionMachine.Admission {
-    var slot: ProtobufConnectionMachine.Slot? { if case .run(_, let slot) = self { slot } else { nil } }
+extension RequestScheduler.Admission {
+    var slot: RequestScheduler.Slot? { if case .run(_, let slot) = self { slot } else { nil } }
     var waits: Bool { if case .wait = self { true } else { false } }
     var isDetached: Bool { if case .detach = self { true } else { false } }
     var isViolation: Bool { if case .violation = self { true } else { false } }

@@ -1,13 +1,16 @@
+package import DqliteEngine
 import DqliteFraming
-import DqliteProtocol
+package import DqliteProtocol
 import DqliteWire
-import NIOCore
+package import NIOCore
 
 /// A request in the protobuf encoding. The body is not decoded, because the engine binds parameters directly from its
 /// bytes.
-struct RequestEnvelope: Sendable {
-    var header: RequestHeader
-    var body: ByteBuffer
+package struct RequestEnvelope: Sendable {
+    package var header: RequestHeader
+    package var body: ByteBuffer
+
+    package init(header: RequestHeader, body: ByteBuffer) { (self.header, self.body) = (header, body) }
 
     init(_ envelope: ByteBuffer) throws(WireError) {
         self.header = try envelope.withReadableMemory { bytes throws(WireError) in
@@ -57,26 +60,6 @@ struct RequestEnvelope: Sendable {
         return milliseconds == 0 ? nil : .milliseconds(Int64(clamping: milliseconds))
     }
 
-    /// How current the data of a read must be.
-    enum Consistency: Hashable {
-        /// The read sees every write that was acknowledged before the read started.
-        case linearizable
-        /// The read sees the data of a node that considers itself the leader.
-        case leader
-        /// Any node may serve the read if its data is at most this old.
-        case stale(Duration)
-
-        var needsLeader: Bool { if case .stale = self { false } else { true } }
-    }
-
-    var consistency: Consistency {
-        switch self.header.readConsistency {
-        case .leader: .leader
-        case .stale: .stale(.milliseconds(Int64(clamping: self.header.maximumStalenessMilliseconds)))
-        default: .linearizable
-        }
-    }
-
     /// The reason why this node cannot run the request, or `nil` if it can.
     var unsupported: String? {
         if let field = self.header.unknownCriticalField {
@@ -94,16 +77,23 @@ struct RequestEnvelope: Sendable {
         {
             return "an exactly-once write must be a statement, with both exactly_once_session and exactly_once_sequence"
         }
+        if !self.header.database.isEmpty, self.sessionID != 0 || self.kind?.message.needsDatabase != true {
+            return "only a statement in session 0 can name its database"
+        }
         if self.kind == .batch { return "this node does not support batches yet" }
         return nil
     }
 
-    /// Decodes the body, or returns `nil` if its kind is unknown.
-    func decodedBody() throws(WireError) -> Request.Body? {
-        guard let message = self.kind?.message else { return nil }
-        return try self.body.withReadableMemory { bytes throws(WireError) in
-            var reader = ProtobufReader(bytes, message: message.messageName)
-            return try message.init(protobuf: &reader).body
+    /// Decodes the body.
+    package func decodedBody() throws(EngineError) -> Request.Body {
+        guard let message = self.kind?.message else { throw .unknownRequest }
+        do throws(WireError) {
+            return try self.body.withReadableMemory { bytes throws(WireError) in
+                var reader = ProtobufReader(bytes, message: message.messageName)
+                return try message.init(protobuf: &reader).body
+            }
+        } catch {
+            throw .malformed("\(error)")
         }
     }
 }

@@ -1,4 +1,4 @@
-import NIOCore
+package import NIOCore
 
 #if canImport(Glibc)
     import Glibc
@@ -10,9 +10,9 @@ import NIOCore
 
 /// Socket options that detect early that the other machine is unreachable. By default, TCP does not probe idle
 /// connections, and it retransmits data for about 15 minutes.
-enum ConnectionLoss {
+package enum ConnectionLoss {
     /// For connections that may be idle. They end after 30 seconds of silence: 15 seconds without traffic and 3 probes.
-    static let keepAlive: [(ChannelOptions.Types.SocketOption, SocketOptionValue)] = [
+    package static let keepAlive: [(ChannelOptions.Types.SocketOption, SocketOptionValue)] = [
         (.init(level: .socket, name: .so_keepalive), 1),
         (.init(level: .tcp, name: .init(rawValue: TCP_KEEPINTVL)), 5),
         (.init(level: .tcp, name: .init(rawValue: TCP_KEEPCNT)), 3),

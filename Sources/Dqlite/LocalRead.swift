@@ -1,0 +1,34 @@
+import DqliteClient
+import DqliteEngine
+import DqliteProtocol
+import NIOCore
+
+/// A query that the engine runs on the calling thread.
+struct LocalRead: ImmediateRead {
+    let query: DqliteQuery
+    let sizeLimit: Int
+
+    func withSQL<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+        var sql = self.query.sql
+        return sql.withUTF8 { body(UnsafeRawBufferPointer($0)) }
+    }
+
+    func bindParameters(_ bind: (ValueView) -> Void) {
+        for value in self.query.bindings.values {
+            switch value {
+            case .null: bind(.null)
+            case .integer(let value): bind(.integer(value))
+            case .real(let value): bind(.real(value))
+            case .text(var text): text.withUTF8 { bind(.text(UnsafeRawBufferPointer($0))) }
+            case .blob(let bytes): bytes.withUnsafeReadableBytes { bind(.blob($0)) }
+            }
+        }
+    }
+
+    static func columns(named names: [String]) -> AnyObject { DqliteColumns(names: names) }
+
+    func copy(_ rows: UnsafeRawBufferPointer, columns: AnyObject) -> RowMemory {
+        // The engine passes an object that `columns(named:)` has returned.
+        RowMemory(columns: unsafeDowncast(columns, to: DqliteColumns.self), rows: rows)
+    }
+}

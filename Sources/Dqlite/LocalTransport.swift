@@ -1,0 +1,330 @@
+import DqliteClient
+import DqliteEngine
+import DqliteNode
+import DqliteProtocol
+import NIOCore
+import Synchronization
+
+/// Passes the requests of a client to the node in its own process, without a socket and without another thread.
+///
+/// A request can complete before ``submit(_:reply:)`` returns.
+final class LocalTransport: LinkTransport {
+    typealias Job = RequestScheduler.Job
+    typealias Slot = RequestScheduler.Slot
+
+    /// A request that has no last response yet.
+    private struct Call {
+        var request: OutgoingRequest
+        let reply: Reply
+        /// The session, once it has the request.
+        var session: ClientSession?
+        /// The number of bytes of the result that the program has not read.
+        var unread = 0
+        var hasPart = false
+        /// Whether the result waits until the program has read more.
+        var isPaused = false
+        var isStopped = false
+    }
+
+    /// Sessions are interrupted under the lock of this state. Otherwise, the interrupt could hit their next request.
+    private struct State {
+        var scheduler: RequestScheduler
+        var calls: [UInt64: Call] = [:]
+        /// When the timer that all requests share fires, or `nil` if it is not running.
+        var timer: NIODeadline?
+        var closeReason: DqliteError?
+    }
+
+    /// Opening a session can wait for the disk, so sessions have a lock of their own, which responses do not need.
+    private struct Sessions {
+        var slots: SlotSessions<LocalSink>
+        /// The session that has last run a request of session 0, by the database that the request named.
+        var readers: [String: ClientSession] = [:]
+    }
+
+    private let caller: Caller
+    private let limits: ConnectionLimits
+    private let closePromise: EventLoopPromise<Void>
+    private let state: Mutex<State>
+    private let sessions: Mutex<Sessions>
+
+    init(caller: Caller, limits: ConnectionLimits) {
+        // The client has its own limits.
+        var unlimited = DqliteNodeConfiguration.Limits()
+        (unlimited.requestsPerConnection, unlimited.requestBytesPerConnection) = (.max, .max)
+        (unlimited.sessionsPerConnection, unlimited.statelessRequestsPerConnection) = (.max, .max)
+        (self.caller, self.limits, self.closePromise) = (caller, limits, caller.eventLoop.makePromise())
+        self.state = Mutex(State(scheduler: RequestScheduler(limits: unlimited)))
+        self.sessions = Mutex(Sessions(slots: SlotSessions(caller: caller)))
+    }
+
+    deinit { self.closePromise.succeed() }
+
+    var eventLoop: any EventLoop { self.caller.eventLoop }
+    var isLocal: Bool { true }
+    var isActive: Bool { self.state.withLock { $0.closeReason == nil } }
+    var closeFuture: EventLoopFuture<Void> { self.closePromise.futureResult }
+    var appliedIndex: UInt64 { self.caller.appliedIndex }
+
+    /// The node freezes together with this client, so it needs no heartbeats.
+    func sendHeartbeat() {}
+
+    // MARK: From the client
+
+    func read(_ query: DqliteQuery, in database: String) -> RowMemory? {
+        self.sessions.withLock { $0.readers[database] }?
+            .read(LocalRead(query: query, sizeLimit: self.limits.maximumRowSize))
+    }
+
+    func submit(_ request: OutgoingRequest, reply: Reply) {
+        guard !reply.isOver, let header = request.header else { return }
+        if request.closedSession != 0 { self.fail(with: .sessionIsClosed) { $0.sessionID == request.closedSession } }
+        let admission = self.state.withLock { state -> Result<RequestScheduler.Admission, DqliteError> in
+            if let reason = state.closeReason { return .failure(reason) }
+            let limit = self.limits.maximumQueuedRequests
+            guard state.calls.count < limit + state.scheduler.sessionCount else {
+                return .failure(.tooManyRequests(limit))
+            }
+            state.calls[request.id] = Call(request: request, reply: reply)
+            if header.kind?.message.needsDatabase == true { self.setTimer(at: request.deadline, &state) }
+            let envelope = RequestEnvelope(header: header, body: request.bytes)
+            return .success(state.scheduler.received(envelope, now: self.eventLoop.now))
+        }
+        switch admission {
+        case .failure(let error): reply.fail(error)
+        case .success(.run(let job, let slot)): self.run(job, in: slot)
+        case .success(.detach(let job)):
+            if let response = self.start(job, in: nil) { _ = self.end(job, in: nil) { self.deliver(response, to: $0) } }
+        case .success(.wait): self.failDeadlocks()
+        case .success(.reject(let error)): self.reject(request.id, error)
+        case .success(.violation(let reason)): self.close(DqliteError(.protocolViolation, message: reason))
+        }
+    }
+
+    func cancel(_ id: UInt64) {
+        let waiting = self.state.withLock { state -> Job? in
+            if case .fail(let job) = state.scheduler.withdraw(id) { return job }
+            guard var call = state.calls[id] else { return nil }
+            (call.isStopped, call.isPaused) = (true, false)
+            state.calls[id] = call
+            call.session?.interrupt()
+            return nil
+        }
+        if let waiting { self.reject(id, waiting.withdrawn(.interrupted("canceled"))) }
+    }
+
+    func consumed(_ id: UInt64, bytes: Int) {
+        let resumed = self.state.withLock { state -> ClientSession? in
+            guard var call = state.calls[id] else { return nil }
+            defer { state.calls[id] = call }
+            call.unread -= bytes
+            guard call.isPaused, call.unread < self.limits.resultWindow / 2 else { return nil }
+            call.isPaused = false
+            return call.session
+        }
+        resumed?.resume()
+    }
+
+    func close(_ error: DqliteError) {
+        self.state.withLock { $0.closeReason = $0.closeReason ?? error.with(outcome: .notCommitted) }
+        self.fail(with: error) { _ in true }
+        self.sessions.withLock { sessions in
+            sessions.slots.close()
+            sessions.readers = [:]
+        }
+        self.closePromise.succeed()
+    }
+
+    /// Fails some requests without waiting for the node, and stops them.
+    private func fail(with error: DqliteError, where isAffected: (OutgoingRequest) -> Bool) {
+        let calls = self.state.withLock { state in
+            // Remove the waiting requests first, so that none of them starts when a running one ends.
+            state.calls.values.filter { isAffected($0.request) }.map { call in
+                guard case .fail = state.scheduler.withdraw(call.request.id) else { return (call, isSent: true) }
+                state.calls[call.request.id] = nil
+                return (call, isSent: false)
+            }
+        }
+        for (call, isSent) in calls {
+            call.reply.fail(error.with(outcome: isSent && call.request.mayWrite ? .unknown : .notCommitted))
+            if isSent { self.cancel(call.request.id) }
+        }
+    }
+
+    /// Fails the requests that wait for a paused result that only their own task can read.
+    private func failDeadlocks() {
+        let paused = self.state.withLock { $0.calls.values.filter(\.isPaused).map(\.request) }
+        for result in paused where result.sessionID != 0 {
+            self.fail(with: .resultNotRead) { $0.id != result.id && $0.waitsForItself(behind: result) }
+        }
+    }
+
+    // MARK: Running
+
+    /// Runs a request, and those behind it that end without the engine.
+    private func run(_ job: Job?, in slot: Slot) {
+        var next = job
+        while let job = next, let response = self.start(job, in: slot) {
+            next = self.end(job, in: slot) { self.deliver(response, to: $0) }
+        }
+    }
+
+    /// Starts a request. Returns its response if it has ended without the node's threads.
+    private func start(_ job: Job, in slot: Slot?) -> Response.Body? {
+        guard self.state.withLock({ $0.calls[job.id]?.reply })?.markSent() == true, let kind = job.envelope.header.kind
+        else { return EngineError.interrupted("canceled").response }
+        do throws(EngineError) {
+            if kind.message.needsDatabase, let slot { return try self.startStatement(job, kind, in: slot) }
+            let respond: @Sendable (Response.Body) -> Void = { response in
+                let next = self.end(job, in: slot) { self.deliver(response, to: $0) }
+                if let slot { self.run(next, in: slot) }
+            }
+            switch try job.envelope.decodedBody() {
+            case .open(let open):
+                return .database(
+                    try self.sessions.withLock { sessions throws(EngineError) in
+                        try sessions.slots.open(open.name, job.envelope, make: self.makeSink)
+                    })
+            case .closeSession:
+                guard let slot, let session = self.sessions.withLock({ $0.slots.remove(slot) }) else {
+                    return .empty(EmptyResponse())
+                }
+                session.close { respond(.empty(EmptyResponse())) }
+            case let request: self.caller.respond(to: request, completion: respond)
+            }
+            return nil
+        } catch {
+            return error.response
+        }
+    }
+
+    private func startStatement(_ job: Job, _ kind: RequestKind, in slot: Slot) throws(EngineError) -> Response.Body? {
+        let sink = try self.sessions.withLock { sessions throws(EngineError) in
+            let former = sessions.slots[slot]
+            let sink = try sessions.slots.sink(for: job.envelope, in: slot, make: self.makeSink)
+            guard case .stateless = slot else { return sink }
+            if let former, former !== sink { sessions.readers = sessions.readers.filter { $1 !== former.session } }
+            sessions.readers[job.envelope.header.database] = sink.session
+            return sink
+        }
+        guard !sink.session.isOver else {
+            let error = DqliteError(.connectionClosed, message: "the node closed the session")
+            self.state.withLock { $0.calls[job.id]?.reply }?.fail(error)
+            self.close(error)
+            return nil
+        }
+        try sink.session.run(kind, body: job.envelope.body, context: job.context(at: self.eventLoop.now), sink: sink)
+        self.state.withLock { state in
+            state.calls[job.id]?.session = sink.session
+            // The request could not be interrupted before the session had it.
+            if state.calls[job.id]?.isStopped == true { sink.session.interrupt() }
+        }
+        return nil
+    }
+
+    private func makeSink(_ session: ClientSession, _ slot: Slot) -> LocalSink {
+        LocalSink(session: session, slot: slot, maximumRowSize: self.limits.maximumRowSize, transport: self)
+    }
+
+    // MARK: From the node
+
+    /// Ends the request in a slot.
+    ///
+    /// - Parameter rejectedRow: The size of a row that is too large, if that is why the request has failed.
+    func end(in slot: Slot, with response: Response.Body, rejectedRow: Int? = nil) {
+        guard let job = self.state.withLock({ $0.scheduler.job(in: slot) }) else { return }
+        let next = self.end(job, in: slot) { call in
+            guard let size = rejectedRow else { return self.deliver(response, to: call) }
+            call.reply.fail(
+                .rowTooLarge(UInt64(size), limit: self.limits.maximumRowSize, mayWrite: call.request.mayWrite))
+            return false
+        }
+        self.run(next, in: slot)
+    }
+
+    /// Adds a part to the result in a slot. Returns `false` to pause the result.
+    func add(_ body: ByteBuffer, isLast: Bool, from sink: LocalSink) -> Bool {
+        let part = ResultPart(body: body, wireSize: body.readableBytes)
+        let running = self.state.withLock { state -> (Job, Call)? in
+            guard let job = state.scheduler.job(in: sink.slot), var call = state.calls[job.id] else { return nil }
+            (call.session, call.hasPart, call.unread) = (sink.session, true, call.unread + body.readableBytes)
+            call.isPaused = !isLast && !call.isStopped && call.unread >= self.limits.resultWindow
+            state.calls[job.id] = call
+            return (job, call)
+        }
+        guard let (job, call) = running else { return true }
+        guard isLast else {
+            if call.isPaused, call.request.sessionID != 0 { self.failDeadlocks() }
+            call.reply.append(part, isLast: false)
+            return !call.isPaused
+        }
+        let next = self.end(job, in: sink.slot) { call in
+            call.reply.append(part, isLast: true)
+            return true
+        }
+        self.run(next, in: sink.slot)
+        return true
+    }
+
+    /// Ends a request that has started, and returns the one that has to run in its slot now.
+    ///
+    /// - Parameter deliver: Passes the response to the waiting task, and returns whether the request has succeeded.
+    private func end(_ job: Job, in slot: Slot?, deliver: (Call) -> Bool) -> Job? {
+        let (call, next) = self.state.withLock { state -> (Call?, Job?) in
+            let call = state.calls.removeValue(forKey: job.id)
+            if slot == nil { state.scheduler.finishedDetached(job.id) }
+            let keepsSession = job.envelope.header.kind != .closeSession
+            return (call, slot.flatMap { state.scheduler.finished($0, keepsSession: keepsSession) })
+        }
+        self.caller.finished(job.envelope.header.kind, since: job.arrival, failed: call.map(deliver) != true)
+        return next
+    }
+
+    /// Ends a request that has not started.
+    private func reject(_ id: UInt64, _ error: EngineError) {
+        if let call = self.state.withLock({ $0.calls.removeValue(forKey: id) }) {
+            _ = self.deliver(error.response, to: call)
+        }
+    }
+
+    private func deliver(_ response: Response.Body, to call: Call) -> Bool {
+        guard case .failure(let failure) = response else {
+            call.reply.succeed(response)
+            return true
+        }
+        call.reply.fail(DqliteError(failure, of: call.request, hasPart: call.hasPart, now: self.eventLoop.now))
+        return false
+    }
+
+    // MARK: Deadlines
+
+    private func setTimer(at deadline: NIODeadline?, _ state: inout State) {
+        guard let deadline, state.timer.map({ deadline < $0 }) ?? true else { return }
+        state.timer = deadline
+        self.eventLoop.scheduleTask(deadline: deadline) { [weak self] in self?.timerFired(deadline) }
+    }
+
+    /// Stops the statements without a response at their deadlines, and fails them if the node does not respond then.
+    private func timerFired(_ time: NIODeadline) {
+        let now = max(time, self.eventLoop.now)
+        var (late, abandoned): ([UInt64], Set<UInt64>) = ([], [])
+        self.state.withLock { state in
+            if state.timer == time { state.timer = nil }
+            var next: NIODeadline?
+            for (id, call) in state.calls
+            where !call.hasPart && call.request.header?.kind?.message.needsDatabase == true {
+                guard let deadline = call.request.deadline else { continue }
+                let end = deadline + ConnectionLimits.outcomeTimeout
+                if deadline <= now { late.append(id) }
+                if end <= now, call.isStopped {
+                    abandoned.insert(id)
+                } else {
+                    next = min(next ?? .distantFuture, deadline > now ? deadline : max(end, now + .milliseconds(10)))
+                }
+            }
+            self.setTimer(at: next, &state)
+        }
+        for id in late.sorted(by: >) { self.cancel(id) }
+        self.fail(with: .deadlineExceeded(wasSent: true, mayWrite: true)) { abandoned.contains($0.id) }
+    }
+}

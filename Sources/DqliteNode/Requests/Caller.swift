@@ -1,0 +1,63 @@
+package import DqliteEngine
+package import DqliteProtocol
+import DqliteRaft
+package import NIOCore
+import Synchronization
+
+/// A client of the node, on a socket or in the same process. It reaches the node only through this value, and through
+/// the sessions that it opens here.
+package struct Caller: Sendable {
+    let node: NodeState
+    var encoding = WireEncoding.protobuf
+    /// The connection whose sessions get one share of the engine's threads together, or `nil` if each has its own.
+    var connection: ObjectIdentifier?
+    /// Continues requests that had to wait for the cluster.
+    package let eventLoop: any EventLoop
+
+    /// The address at which other nodes and clients reach this node.
+    package var address: String { self.node.address }
+    /// The index of the last entry that this node has applied.
+    package var appliedIndex: UInt64 { self.node.cluster.appliedIndex.rawValue }
+
+    /// Throws an error if the caller has to send a request to the leader instead.
+    func admit(_ context: RequestContext) throws(EngineError) {
+        guard context.staleness != nil || self.node.isLeader else { throw .notLeader }
+    }
+
+    package func openSession(database: String, isStateless: Bool) throws(EngineError) -> ClientSession {
+        let storage = try self.node.storage.openSession(
+            database: database, encoding: self.encoding, isStateless: isStateless, connection: self.connection)
+        return ClientSession(storage, database: database, caller: self)
+    }
+
+    /// Returns the response to a request that needs no session.
+    func response(to request: Request.Body) -> LocalResponse { self.node.response(to: request) }
+
+    /// Responds to a request that needs no session with a single message. May call `completion` before returning.
+    package func respond(to request: Request.Body, completion: @escaping @Sendable (Response.Body) -> Void) {
+        switch self.response(to: request) {
+        case .now(let response): completion(response)
+        case .later(let begin): begin(completion)
+        case .dump(let name):
+            self.node.dumpIntoMemory(database: name) { completion($0.map(Response.Body.files).response) }
+        }
+    }
+
+    /// Records a request in the metrics of the node.
+    package func finished(_ kind: RequestKind?, since start: NIODeadline, failed: Bool) {
+        self.node.metrics.requestFinished(kind, since: start, failed: failed)
+    }
+}
+
+extension DqliteNode {
+    /// Returns a caller in the same process, or `nil` if the node is not running.
+    package func makeCaller(on eventLoop: any EventLoop) -> Caller? {
+        self.clients.withLock { $0 }.map { Caller(node: $0, eventLoop: eventLoop) }
+    }
+
+    /// The address at which others reach the node, or `nil` if it is not running.
+    package var runningAddress: DqliteAddress? { self.clients.withLock { $0 }.flatMap { DqliteAddress($0.address) } }
+
+    /// Whether the node is running, and is not a leader that serves clients.
+    package var isFollowing: Bool { self.clients.withLock { $0 }?.isLeader == false }
+}

@@ -1,0 +1,130 @@
+package import DqliteEngine
+package import DqliteProtocol
+import DqliteRaft
+package import NIOCore
+import Synchronization
+
+/// A session of a ``Caller``. It decides whether a statement may run on this node, and passes it to the engine.
+///
+/// Run one request at a time. The other methods can be called on any thread.
+package final class ClientSession: Sendable {
+    /// The check that the node's data is recent enough for a request.
+    private struct Check {
+        var number: UInt64 = 0
+        /// The sink of the request, until the engine has the request or it has failed.
+        var sink: (any ResponseSink)?
+        /// Whether the thread that began the check can still run the request itself.
+        var isAsking = false
+        var isConfirmed = false
+        var isInterrupted = false
+    }
+
+    package let database: String
+    private let storage: any StorageSession
+    private let caller: Caller
+    private let check = Mutex(Check())
+
+    init(_ storage: any StorageSession, database: String, caller: Caller) {
+        (self.storage, self.database, self.caller) = (storage, database, caller)
+    }
+
+    /// Whether the engine has closed the session, to stop or to install a snapshot. Close the connection then, because
+    /// only a new one can open the new databases.
+    package var isOver: Bool { self.storage.isOver }
+    var wantsWriteLock: Bool { self.storage.wantsWriteLock }
+
+    /// Returns the response to the OpenRequest in the protobuf encoding.
+    func opened() -> DatabaseResponse {
+        var response = DatabaseResponse()
+        response.sharesConnections = true
+        let configuration = self.caller.node.cluster.view.configuration
+        guard configuration.version >= .receipts, let number = self.storage.beginWriteSession() else { return response }
+        (response.exactlyOnceSession, response.clusterNumber) = (number, configuration.cluster?.number ?? 0)
+        return response
+    }
+
+    /// Runs a request, which reports to `sink`, possibly before this method returns.
+    ///
+    /// - Parameter immediately: Tries to run a short read on the calling thread instead.
+    /// - Returns: `true` if `immediately` has succeeded. The sink is not used then.
+    @discardableResult
+    package func run(
+        _ kind: RequestKind, revision: UInt8 = 0, body: ByteBuffer, context: RequestContext, sink: any ResponseSink,
+        immediately: (any StorageSession) -> Bool = { _ in false }
+    ) throws(EngineError) -> Bool {
+        // go-dqlite releases its statements even after the node has lost its leadership.
+        if kind != .finalize || self.caller.encoding != .dqlite { try self.caller.admit(context) }
+        guard !self.isOver else { throw .isReceiving }
+        if let bound = context.staleness {
+            let isFresh = self.confirmFreshness(within: bound, sink: sink) { [storage] in
+                storage.run(kind, revision: revision, request: RequestBody(buffer: body), context: context, sink: sink)
+            }
+            guard isFresh else { return false }
+        } else {
+            self.check.withLock { $0.number += 1 }
+        }
+        let isPlain = !context.requiresTransaction && context.write == nil && !context.wantsDeclaredTypes
+        if isPlain, immediately(self.storage) { return true }
+        // The engine checks that this node is still the leader after it has opened a read's snapshot (rule 28).
+        self.storage.run(kind, revision: revision, request: RequestBody(buffer: body), context: context, sink: sink)
+        return false
+    }
+
+    /// Runs a short read on the calling thread, independently of the session's requests. Returns `nil` if it has to run
+    /// as a request, which is always the case unless the node holds the leader's lease.
+    package func read<Read: ImmediateRead>(_ read: Read) -> Read.Rows? {
+        let start = NIODeadline.now()
+        guard let rows = self.storage.run(read, isCurrent: false) else { return nil }
+        self.caller.finished(.querySQL, since: start, failed: false)
+        return rows
+    }
+
+    /// Returns `true` if the node's data is recent enough. Otherwise, calls `start` when it is, or fails the request.
+    private func confirmFreshness(
+        within bound: Duration, sink: any ResponseSink, start: @escaping @Sendable () -> Void
+    ) -> Bool {
+        let number = self.check.withLock { check in
+            check = Check(number: check.number + 1, sink: sink, isAsking: true)
+            return check.number
+        }
+        self.caller.node.cluster.confirmFreshness(within: bound) { result in
+            let isPrompt = self.check.withLock { check in
+                guard check.number == number, check.isAsking, case .success = result else { return false }
+                check.isConfirmed = true
+                return true
+            }
+            if isPrompt { return }
+            self.caller.eventLoop.execute {
+                guard self.check.withLock({ $0.number == number && $0.sink.take() != nil }) else { return }
+                if case .failure(let error) = result { return sink.failure(error) }
+                start()
+                // An interrupt has had no effect if it came just before the engine had the request.
+                self.check.withLock { if $0.number == number, $0.isInterrupted { self.storage.interrupt() } }
+            }
+        }
+        return self.check.withLock { check in
+            guard check.number == number else { return false }
+            check.isAsking = false
+            return check.isConfirmed && check.sink.take() != nil
+        }
+    }
+
+    /// Continues a result that its sink has paused.
+    package func resume() { self.storage.resume() }
+
+    /// Ends the running request soon. Never calls its sink on the calling thread.
+    package func interrupt() {
+        let sink = self.check.withLock { check in
+            check.isInterrupted = true
+            return check.sink.take()
+        }
+        guard let sink else { return self.storage.interrupt() }
+        self.caller.eventLoop.execute { sink.failure(.interrupted("interrupted")) }
+    }
+
+    /// Interrupts the running request, rolls back the transaction, and closes the session.
+    package func close(completion: @escaping @Sendable () -> Void = {}) {
+        self.check.withLock { $0.sink = nil }
+        self.storage.close(completion: completion)
+    }
+}

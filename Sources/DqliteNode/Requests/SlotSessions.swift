@@ -1,0 +1,63 @@
+package import DqliteEngine
+package import DqliteProtocol
+
+/// Receives the responses of one session.
+package protocol SessionSink: ResponseSink {
+    var session: ClientSession { get }
+}
+
+/// The sessions in the slots of a ``RequestScheduler``.
+package struct SlotSessions<Sink: SessionSink>: Sendable {
+    package typealias Slot = RequestScheduler.Slot
+
+    private let caller: Caller
+    /// The database that session 0 has opened. Sessions that have not opened a database use it too.
+    private var database: String?
+    private var sinks: [Slot: Sink] = [:]
+    private var isClosed = false
+
+    package init(caller: Caller) { self.caller = caller }
+
+    /// The sink of a slot, or `nil` if it has no session.
+    package subscript(slot: Slot) -> Sink? { self.sinks[slot] }
+
+    /// Returns the sink for a statement, and opens a session if the slot has none for its database.
+    package mutating func sink(
+        for envelope: RequestEnvelope, in slot: Slot, make: (ClientSession, Slot) -> Sink
+    ) throws(EngineError) -> Sink {
+        let name = envelope.header.database.isEmpty ? self.database : envelope.header.database
+        if let sink = self.sinks[slot], envelope.sessionID != 0 || sink.session.database == name { return sink }
+        let sink = make(try self.openSession(name, envelope), slot)
+        self.sinks.updateValue(sink, forKey: slot)?.session.close()
+        return sink
+    }
+
+    /// Runs an OpenRequest.
+    package mutating func open(
+        _ name: String, _ envelope: RequestEnvelope, make: (ClientSession, Slot) -> Sink
+    ) throws(EngineError) -> DatabaseResponse {
+        let isStateless = envelope.sessionID == 0
+        let slot = isStateless ? Slot.stateless(0) : .session(envelope.sessionID)
+        guard isStateless ? self.database == nil : self.sinks[slot] == nil else { throw .databaseIsOpen }
+        let session = try self.openSession(name, envelope)
+        let response = session.opened()
+        if isStateless { self.database = name }
+        if self.sinks[slot] == nil { self.sinks[slot] = make(session, slot) } else { session.close() }
+        return response
+    }
+
+    private func openSession(_ name: String?, _ envelope: RequestEnvelope) throws(EngineError) -> ClientSession {
+        try self.caller.admit(RequestContext(envelope.header, timeout: nil))
+        guard let name, !self.isClosed else { throw .noDatabase }
+        return try self.caller.openSession(database: name, isStateless: envelope.sessionID == 0)
+    }
+
+    /// Removes the session of a slot. The caller must close it.
+    package mutating func remove(_ slot: Slot) -> ClientSession? { self.sinks.removeValue(forKey: slot)?.session }
+
+    /// Closes all sessions, which rolls back their transactions.
+    package mutating func close() {
+        for sink in self.sinks.values { sink.session.close() }
+        (self.sinks, self.isClosed) = ([:], true)
+    }
+}

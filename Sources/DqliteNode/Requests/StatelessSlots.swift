@@ -1,0 +1,97 @@
+import DqliteProtocol
+import NIOCore
+
+/// Decides when the requests of session 0 run, and in which slot.
+///
+/// The reads and the writes of each database take turns separately, so that writes that wait for the write lock hold up
+/// nothing else. A result that has sent its first part needs no turn anymore, because it may wait for its reader for a
+/// long time.
+struct StatelessSlots {
+    /// The requests that take turns with each other.
+    struct Queue: Hashable {
+        let database: String
+        let isWrite: Bool
+
+        init(_ envelope: RequestEnvelope) {
+            (self.database, self.isWrite) = (envelope.header.database, envelope.isWrite)
+        }
+    }
+
+    private struct Turns {
+        var taken = 0
+        var waiting: CircularBuffer<UInt64>?
+
+        /// Returns `true` if a request gets a turn now. Otherwise, it waits.
+        mutating func take(_ id: UInt64, limit: Int) -> Bool {
+            guard self.taken >= limit else {
+                self.taken += 1
+                return true
+            }
+            if self.waiting == nil { self.waiting = CircularBuffer() }
+            self.waiting?.append(id)
+            return false
+        }
+    }
+
+    /// A slot keeps its session of the engine, so it prefers requests for the same database.
+    private struct Slot {
+        var queue: Queue
+        var request: UInt64?
+        var hasTurn = true
+        var lastUse: UInt64
+    }
+
+    /// The number of slots from which a free one changes its database, instead of a new slot being added.
+    static let retained = 128
+
+    private var slots: [Slot] = []
+    private var turns: [Queue: Turns] = [:]
+    private var uses: UInt64 = 0
+    private let limit: Int
+
+    /// - Parameter limit: The number of turns in each queue.
+    init(limit: Int) { self.limit = limit }
+
+    /// The ID of the request in a slot, or `nil` if the slot is free.
+    subscript(slot: Int) -> UInt64? { self.slots[slot].request }
+
+    /// Returns the slot in which a new request runs, or `nil` if it has to wait.
+    mutating func add(_ id: UInt64, to queue: Queue) -> Int? {
+        self.turns[queue, default: Turns()].take(id, limit: self.limit) ? self.place(id, of: queue) : nil
+    }
+
+    private mutating func place(_ id: UInt64, of queue: Queue) -> Int {
+        self.uses += 1
+        let slot = Slot(queue: queue, request: id, lastUse: self.uses)
+        var index = self.slots.firstIndex { $0.request == nil && $0.queue.database == queue.database }
+        if index == nil, self.slots.count >= Self.retained {
+            let free = self.slots.indices.lazy.filter { [slots] in slots[$0].request == nil }
+            index = free.min { self.slots[$0].lastUse < self.slots[$1].lastUse }
+        }
+        if let index { self.slots[index] = slot } else { self.slots.append(slot) }
+        return index ?? self.slots.count - 1
+    }
+
+    /// Ends the request in a slot. Returns the ID of the request that now runs there, if any.
+    mutating func finish(_ slot: Int) -> UInt64? {
+        let next = self.passTurn(of: slot)
+        (self.slots[slot].request, self.slots[slot].hasTurn) = (next, next != nil)
+        return next
+    }
+
+    /// Lets the request in a slot continue without its turn. Returns the request that gets the turn, if any.
+    mutating func giveUpTurn(_ slot: Int) -> (id: UInt64, slot: Int)? {
+        self.passTurn(of: slot).map { ($0, self.place($0, of: self.slots[slot].queue)) }
+    }
+
+    private mutating func passTurn(of slot: Int) -> UInt64? {
+        guard self.slots[slot].hasTurn, let index = self.turns.index(forKey: self.slots[slot].queue) else { return nil }
+        self.slots[slot].hasTurn = false
+        if let next = self.turns.values[index].waiting?.popFirst() { return next }
+        self.turns.values[index].taken -= 1
+        if self.turns.values[index].taken == 0 { self.turns.remove(at: index) }
+        return nil
+    }
+
+    mutating func removeWaiting(_ id: UInt64, from queue: Queue) { self.turns[queue]?.waiting?.removeAll { $0 == id } }
+}
