@@ -16,6 +16,7 @@ let package = Package(
     products: [
         .library(name: "Dqlite", targets: ["Dqlite"]),
         .library(name: "DqliteClient", targets: ["DqliteClient"]),
+        .library(name: "DqliteServerStores", targets: ["DqliteServerStores"]),
         .library(name: "DqliteNode", targets: ["DqliteNode"]),
         .library(name: "DqliteProtocol", targets: ["DqliteProtocol"]),
         .library(name: "CDqliteProtocol", targets: ["CDqliteProtocol"]),
@@ -31,10 +32,12 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
+        .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
+        .package(url: "https://github.com/jpsim/Yams", "5.0.1"..<"7.0.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
     targets: [
@@ -136,10 +139,20 @@ let package = Package(
             name: "DqliteClient",
             dependencies: [
                 "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteWire",
+                .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                .product(name: "Tracing", package: "swift-distributed-tracing"),
+            ],
+            swiftSettings: settings),
+        // A separate product, so that the client links neither SQLite nor Yams.
+        .target(
+            name: "DqliteServerStores",
+            dependencies: [
+                "CSQLite", "DqliteClient", .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "Yams", package: "Yams"),
             ],
             swiftSettings: settings),
         .executableTarget(
@@ -368,9 +381,15 @@ let package = Package(
         .testTarget(
             name: "DqliteTests",
             dependencies: [
-                "Dqlite", "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol", "DqliteTesting", "DqliteWire",
-                "TestSupport", .product(name: "Logging", package: "swift-log"),
+                "CSQLite", "Dqlite", "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol",
+                "DqliteServerStores", "DqliteTesting", "DqliteWire", "TestSupport",
+                .product(name: "CoreMetrics", package: "swift-metrics"),
+                .product(name: "Tracing", package: "swift-distributed-tracing"),
+                .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "MetricsTestKit", package: "swift-metrics"),
                 .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
             swiftSettings: settings),

@@ -25,7 +25,8 @@ public struct DqliteConfiguration: Sendable {
     /// The time limit for a call, including all retries. ``DqliteCallOptions`` can override it for a single call.
     public var callTimeout: Duration = .seconds(5)
     /// The settings of the client. The database replaces the seeds, the name, and the `callTimeout` in them. By
-    /// default, the client accepts the largest row that a node can send.
+    /// default, the client accepts the largest row that a node can send, and connects with the node's
+    /// ``DqliteNodeConfiguration/dial``.
     public var client: DqliteClientConfiguration = {
         var client = DqliteClientConfiguration(seeds: [], database: "")
         client.connection.maximumRowSize = client.connection.maximumFrameSize

@@ -11,8 +11,8 @@ public import ServiceLifecycle
 /// try await ServiceGroup(services: [database, server], gracefulShutdownSignals: [.sigterm], logger: logger).run()
 /// ```
 /// With the default configuration, the node runs alone and keeps its data in the directory `data`. Several databases
-/// can share a node; see ``init(_:on:migrations:)``. When the service shuts down, a leader first transfers its
-/// leadership to another node.
+/// can share a node; see ``database(named:migrations:file:line:)``. When the service shuts down, a leader first
+/// transfers its leadership to another node.
 ///
 /// The rules for retries and outcomes are those of ``DqliteClient``.
 public final class DqliteDatabase: Service {
@@ -36,32 +36,13 @@ public final class DqliteDatabase: Service {
     ///   - configuration: Where the node keeps data, and which other nodes have a copy.
     ///   - migrations: The migrations that ``run()`` applies, for example `Migrations.all`.
     ///   - logger: The logger of the node and the client.
-    public convenience init(
+    public init(
         _ name: String, configuration: DqliteConfiguration = DqliteConfiguration(),
         migrations: DqliteMigrations = DqliteMigrations([]), logger: Logger = Logger(label: "dqlite")
     ) {
         var logger = logger
         if let level = configuration.settings?.logLevel { logger.logLevel = level }
-        self.init(
-            name, configuration: configuration, node: DqliteNode(configuration: configuration.node, logger: logger),
-            runsNode: true, migrations: migrations, logger: logger)
-    }
-
-    /// Creates another database on the node of `other`.
-    ///
-    /// Both databases are services and must run. List `other` first, so that its node stops last.
-    public convenience init(
-        _ name: String, on other: DqliteDatabase, migrations: DqliteMigrations = DqliteMigrations([])
-    ) {
-        self.init(
-            name, configuration: other.configuration, node: other.node, runsNode: false, migrations: migrations,
-            logger: other.logger)
-    }
-
-    private init(
-        _ name: String, configuration: DqliteConfiguration, node: DqliteNode, runsNode: Bool,
-        migrations: DqliteMigrations, logger: Logger
-    ) {
+        let node = DqliteNode(configuration: configuration.node, logger: logger)
         var members = [configuration.node.advertisedAddress ?? configuration.node.address]
         switch configuration.node.start {
         case .members(let others), .membersNamed(let others, _): members += others
@@ -81,9 +62,54 @@ public final class DqliteDatabase: Service {
         self.name = name
         self.configuration = configuration
         self.node = node
-        self.runsNode = runsNode
+        self.runsNode = true
         self.migrations = migrations
         self.logger = logger
+    }
+
+    /// Creates another database on the node of `other`, whose connections it shares.
+    ///
+    /// Both databases are services and must run. List `other` first, so that its node stops last. To open a database
+    /// on demand, use ``database(named:migrations:file:line:)`` instead.
+    public init(_ name: String, on other: DqliteDatabase, migrations: DqliteMigrations = DqliteMigrations([])) {
+        self.client = other.client.sharingConnections(with: name)
+        self.reader = other.reader
+        self.name = name
+        self.configuration = other.configuration
+        self.node = other.node
+        self.runsNode = false
+        self.migrations = migrations
+        self.logger = other.logger
+    }
+
+    // MARK: Other databases
+
+    /// Returns another database of the cluster, after applying the migrations that it lacks.
+    ///
+    /// ```swift
+    /// let tenant = try await database.database(named: "tenant-\(id)", migrations: Migrations.all)
+    /// ```
+    /// It shares the node and the connections of this database, and works as long as this one runs. You need neither
+    /// run nor close it. See ``DqliteClient/database(named:migrations:file:line:)``.
+    public func database(
+        named name: String, migrations: DqliteMigrations = DqliteMigrations([]), file: String = #fileID,
+        line: Int = #line
+    ) async throws(DqliteError) -> DqliteDatabase {
+        _ = try await self.client.database(named: name, migrations: migrations, file: file, line: line)
+        let database = DqliteDatabase(name, on: self)
+        database.readiness.succeed(())
+        return database
+    }
+
+    /// Returns the names of the cluster's databases in order, except for empty and deleted ones.
+    public func databaseNames(file: String = #fileID, line: Int = #line) async throws(DqliteError) -> [String] {
+        try await self.client.databaseNames(file: file, line: line)
+    }
+
+    /// Deletes a database on all nodes. Those who use it find it empty from then on.
+    public func deleteDatabase(named name: String, file: String = #fileID, line: Int = #line) async throws(DqliteError)
+    {
+        try await self.client.deleteDatabase(named: name, file: file, line: line)
     }
 
     // MARK: State
@@ -97,6 +123,9 @@ public final class DqliteDatabase: Service {
     public func leadershipChanges() throws(DqliteNodeError) -> AsyncStream<DqliteNode.Leadership> {
         try self.node.leadershipChanges()
     }
+
+    /// Returns a stream of the node's current state and every later one. See ``DqliteNode/stateChanges()``.
+    public func stateChanges() -> AsyncStream<DqliteNode.State> { self.node.stateChanges() }
 
     /// Whether the database can currently serve requests. This runs a query, so it is suitable for a health check.
     public var isReady: Bool {
@@ -176,7 +205,7 @@ public final class DqliteDatabase: Service {
         guard let address = try? await self.node.waitUntilReady() else { return }
         let own = self.node.runningAddress ?? address
         // A node that is being repaired does not know the leader yet.
-        self.client.setMembers([own] + self.node.formerAddresses.filter { $0 != own })
+        if self.runsNode { self.client.setMembers([own] + self.node.formerAddresses.filter { $0 != own }) }
         async let running: Void = self.client.run()
         do {
             try await self.prepare()
@@ -186,7 +215,7 @@ public final class DqliteDatabase: Service {
             guard error.code == .clientIsShutDown else { throw error }
         }
         await running
-        await self.reader.close()
+        if self.runsNode { await self.reader.close() }
     }
 
     /// Waits for a leader that serves this database, and applies the migrations.
@@ -220,7 +249,9 @@ extension DqliteDatabase: DqliteQueryable {
             // If the database has stopped, the call itself reports that.
             group.addTask { (try? await self.readiness.wait()) != nil || !Task.isCancelled }
             group.addTask {
-                try? await Task.sleep(for: options.timeout ?? self.configuration.callTimeout)
+                let timeout = options.timeout ?? self.configuration.callTimeout
+                // A longer time could overflow.
+                try? await Task.sleep(for: max(.zero, min(timeout, .seconds(100 * 366 * 86_400))))
                 return false
             }
             defer { group.cancelAll() }
@@ -238,7 +269,8 @@ extension DqliteDatabase: DqliteQueryable {
         if self.isMigrating { try await self.awaitMigrations(options, file, line) }
         if options.readConsistency?.acceptsAnyNode == true, self.node.isFollowing,
             let address = self.node.runningAddress,
-            let rows = try await self.reader.query(query, at: address, options: options, file: file, line: line)
+            let rows = try await self.reader.query(
+                query, in: self.name, at: address, options: options, file: file, line: line)
         {
             return rows
         }

@@ -72,8 +72,10 @@ final class LocalTransport: LinkTransport {
     // MARK: From the client
 
     func read(_ query: DqliteQuery, in database: String) -> RowMemory? {
-        self.sessions.withLock { $0.readers[database] }?
-            .read(LocalRead(query: query, sizeLimit: self.limits.maximumRowSize))
+        guard let session = self.sessions.withLock({ $0.readers[database] }),
+            database.isEmpty || session.database.hasSameBytes(as: database)
+        else { return nil }
+        return session.read(LocalRead(query: query, sizeLimit: self.limits.maximumRowSize))
     }
 
     func submit(_ request: OutgoingRequest, reply: Reply) {

@@ -55,6 +55,7 @@ public final class DqliteTestCluster: Sendable {
         configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void = { _ in },
         _ body: (DqliteTestCluster) async throws -> Value
     ) async throws -> Value {
+        guard count > 0 else { throw DqliteError(.invalidConfiguration, message: "a cluster needs at least one node") }
         let directory = FileManager.default.temporaryDirectory.appendingPathComponent(
             "dqlite-cluster-\(UUID().uuidString)"
         ).path

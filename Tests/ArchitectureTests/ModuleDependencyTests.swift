@@ -23,9 +23,9 @@ import Testing
         ],
         "DqliteClient": [
             "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteWire", "Foundation",
-            "FoundationEssentials",
-            "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
+            "FoundationEssentials", "CoreMetrics", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "Tracing",
         ],
+        "DqliteServerStores": ["CSQLite", "DqliteClient", "Foundation", "NIOPosix", "Yams"],
         "Dqlite": [
             "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol", "Foundation", "FoundationEssentials",
             "Logging", "NIOCore", "ServiceLifecycle",

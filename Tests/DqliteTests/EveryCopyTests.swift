@@ -32,6 +32,11 @@ struct EveryCopyTests {
             try await self.waitingWritesHoldUpNoReads(database)
             try await self.burstsWaitForTheirTurn(database)
             try await self.transactionsWorkWithUnreadResults(database)
+            try await self.largeUnreadResultsWork(database)
+            try await self.waitingForTheLockHasOneError(database)
+            try await self.readOnlyTransactionsCannotWrite(database)
+            try await self.columnsHaveDeclaredTypes(database)
+            try await self.tenantsAreSeparate(database)
             try await self.misuseThrows(database)
         }
     }
@@ -80,24 +85,170 @@ struct EveryCopyTests {
     }
 
     private func waitingWritesHoldUpNoReads(_ database: any DqliteQueryable) async throws {
-        let (isLocked, locked) = AsyncStream<Void>.makeStream()
-        let (mayEnd, end) = AsyncStream<Void>.makeStream()
         try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask {
-                try await database.withTransaction { _ in
-                    locked.finish()
-                    for await _ in mayEnd {}
+            try await self.whileLocked(database) {
+                for _ in 0..<80 {
+                    group.addTask { _ = try await database.execute("INSERT INTO event (kind) VALUES ('waiting')") }
+                }
+                for _ in 0..<50 {
+                    let count = try await self.count("waiting", in: database)
+                    #expect(count == 0)
                 }
             }
-            for await _ in isLocked {}
-            for _ in 0..<80 {
-                group.addTask { _ = try await database.execute("INSERT INTO event (kind) VALUES ('waiting')") }
-            }
-            for _ in 0..<50 { #expect(try await self.count("waiting", in: database) == 0) }
-            end.finish()
             try await group.waitForAll()
         }
         #expect(try await self.count("waiting", in: database) == 80)
+    }
+
+    /// Runs `body` while another task holds the write lock.
+    private func whileLocked(_ database: any DqliteQueryable, _ body: () async throws -> Void) async throws {
+        let (isLocked, locked) = AsyncStream<Void>.makeStream()
+        let (mayEnd, end) = AsyncStream<Void>.makeStream()
+        async let holding: Void = {
+            defer { locked.finish() }
+            try await database.withTransaction { _ in
+                locked.finish()
+                for await _ in mayEnd {}
+            }
+        }()
+        for await _ in isLocked {}
+        try await body()
+        end.finish()
+        try await holding
+    }
+
+    /// The calls wait in the client, in the queue of the connection, and for the lock itself.
+    private func waitingForTheLockHasOneError(_ database: any DqliteQueryable) async throws {
+        let insert: DqliteQuery = "INSERT INTO event (kind) VALUES ('locked') RETURNING 1"
+        let options = DqliteCallOptions(timeout: .seconds(2))
+        try await self.whileLocked(database) {
+            await withTaskGroup(of: Void.self) { group in
+                for number in 0..<90 {
+                    group.addTask {
+                        let error = await #expect(throws: DqliteError.self) {
+                            switch number % 3 {
+                            case 0: try await database.execute(insert, options: options)
+                            case 1: _ = try await database.query(insert, options: options)
+                            default: try await database.withTransaction(options: options) { _ in }
+                            }
+                        }
+                        #expect(error?.isBusy == true && error?.canBeRetried == true, "\(String(reflecting: error))")
+                    }
+                }
+            }
+        }
+        #expect(try await self.count("locked", in: database) == 0)
+    }
+
+    /// The result is three times as large as what a transaction keeps in memory.
+    private func largeUnreadResultsWork(_ database: any DqliteQueryable) async throws {
+        let query: DqliteQuery = "SELECT id, zeroblob(100000) FROM w LIMIT 250"
+        let returned = try await database.withTransaction { transaction in
+            var ids: [Int] = []
+            for try await row in try await transaction.query(query) {
+                ids.append(try row[0].decode(Int.self))
+                if ids.count % 100 == 1 { try await transaction.execute("INSERT INTO event (kind) VALUES ('large')") }
+            }
+            #expect(ids == Array(1...250))
+            return try await transaction.query(query)
+        }
+        try await database.execute("INSERT INTO event (kind) VALUES ('large')")
+        let rows = try await returned.decode((Int, Data).self).collect()
+        #expect(rows.map(\.0) == Array(1...250) && rows.allSatisfy { $0.1 == Data(count: 100_000) })
+
+        // A session ends with its closure, without waiting for the rest of a result.
+        let escaped = try await self.client(of: database).withConnection { try await $0.query(query) }
+        #expect(await #expect(throws: DqliteError.self) { try await escaped.collect() }?.code == .connectionClosed)
+    }
+
+    private func readOnlyTransactionsCannotWrite(_ database: any DqliteQueryable) async throws {
+        let insert: DqliteQuery = "INSERT INTO event (kind) VALUES ('read only')"
+        func check(_ transaction: DqliteTransaction) async {
+            let error = await #expect(throws: DqliteError.self) { try await transaction.execute(insert) }
+            #expect(error?.server?.resultCodeName == "SQLITE_READONLY")
+        }
+        try await database.withReadOnlyTransaction { transaction in
+            #expect(try await self.count("read only", in: transaction) == 0)
+            try await Task.detached { _ = try await database.execute(insert) }.value
+            #expect(try await self.count("read only", in: transaction) == 0)
+            try await transaction.withReadOnlyTransaction { await check($0) }
+            await check(transaction)
+        }
+        // Transactions and connections can write again afterwards.
+        try await database.withTransaction { transaction in
+            try await transaction.withReadOnlyTransaction { await check($0) }
+            try await transaction.execute(insert)
+        }
+        try await self.client(of: database).withConnection { connection in
+            await #expect(throws: CancellationError.self) {
+                try await connection.withReadOnlyTransaction { _ in throw CancellationError() }
+            }
+            try await connection.execute(insert)
+        }
+        #expect(try await self.count("read only", in: database) == 3)
+    }
+
+    private func columnsHaveDeclaredTypes(_ database: any DqliteQueryable) async throws {
+        try await database.execute("CREATE TABLE typed (a VARCHAR(20), b, c datetime)")
+        var options = DqliteCallOptions()
+        options.includesDeclaredTypes = true
+        // After the first runs, short reads take another path.
+        for _ in 0..<3 {
+            let query: DqliteQuery = "SELECT a, b, c, 1 + 1 FROM typed"
+            #expect(try await database.query(query).columns.declaredTypes == nil)
+            let columns = try await database.query(query, options: options).columns
+            #expect(columns.declaredTypes == ["VARCHAR(20)", "", "datetime", ""])
+        }
+        let rows = try await database.query(Self.large, options: options)
+        #expect(rows.columns.declaredTypes == ["INTEGER", "TEXT"])
+        #expect(try await rows.decode(Int.self).collect() == Array(1...Self.rows))
+    }
+
+    private func client(of database: any DqliteQueryable) throws -> DqliteClient {
+        try #require((database as? DqliteDatabase)?.client ?? database as? DqliteClient)
+    }
+
+    private func tenantsAreSeparate(_ database: any DqliteQueryable) async throws {
+        let migrations = DqliteMigrations([DqliteMigration("1", sql: "CREATE TABLE owner (name BLOB)")])
+        @Sendable func open(_ name: String) async throws -> any DqliteQueryable {
+            if let database = database as? DqliteDatabase {
+                return try await database.database(named: name, migrations: migrations)
+            }
+            return try await self.client(of: database).database(named: name, migrations: migrations)
+        }
+        // Swift considers the two forms of "é" equal, but they are different files.
+        #if os(Linux)
+            let names = ["a", "b", "e\u{301}", "\u{e9}"]
+        #else
+            let names = ["a", "b"]
+        #endif
+        for name in names { try await open(name).execute("INSERT INTO owner VALUES (\(Array(name.utf8)))") }
+        for options in [DqliteCallOptions(), DqliteCallOptions(readConsistency: .stale(maximumLag: .zero))] {
+            for name in names + names + names {
+                let owner = try await open(name).value("SELECT name FROM owner", as: [UInt8].self, options: options)
+                #expect(owner == Array(name.utf8))
+            }
+        }
+        // The writes and transactions that wait for one tenant's lock hold up no other tenant.
+        let (locked, other) = (try await open("a"), try await open("b"))
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            try await self.whileLocked(locked) {
+                for _ in 0..<300 { group.addTask { try await locked.withTransaction { _ in } } }
+                for _ in 0..<20 { group.addTask { _ = try await locked.execute("DELETE FROM owner") } }
+                for _ in 0..<10 {
+                    try await other.execute("DELETE FROM owner")
+                    try await other.withTransaction { _ = try await $0.execute("DELETE FROM owner") }
+                }
+            }
+            try await group.waitForAll()
+        }
+        let client = try self.client(of: database)
+        try await client.deleteDatabase(named: "b")
+        _ = try await client.database(named: "never written")
+        let expected = (names.filter { $0 != "b" } + ["test"]).map { Array($0.utf8) }
+        let listed = try await client.databaseNames().map { Array($0.utf8) }
+        #expect(listed == expected.sorted { $0.lexicographicallyPrecedes($1) })
+        for name in ["", "file:test", "../test"] { await #expect(throws: DqliteError.self) { try await open(name) } }
     }
 
     /// Each burst exceeds a limit of a connection.
@@ -160,6 +311,17 @@ struct EveryCopyTests {
             try await database.value("SELECT t FROM w WHERE id = 1", as: Int.self)
         }
         #expect(mistyped?.description.contains(": column t") == true)
+        let row = try #require(try await database.query("SELECT 1").collect().first)
+        for column in [-1, 1] { #expect(throws: DqliteDecodingError.self) { try row[column].decode(Int?.self) } }
+        for duration in [Duration.seconds(Int64.max), .seconds(Int64.min), .zero] {
+            let options = DqliteCallOptions(timeout: duration, readConsistency: .stale(maximumLag: duration))
+            do {
+                try await database.withTransaction(options: .init(timeout: duration)) { _ in }
+                #expect(try await database.value("SELECT 2", as: Int.self, options: options) == 2)
+            } catch let error as DqliteError {
+                #expect(duration <= .zero && error.canBeRetried, "\(String(reflecting: error))")
+            }
+        }
         guard database is DqliteDatabase else { return }
         let size = try await database.value("SELECT zeroblob(20 << 20)", as: Data.self).count
         #expect(size == 20 << 20)

@@ -12,7 +12,7 @@ import Synchronization
 /// so connections to it are refused.
 package final class LoopbackPort: Sendable {
     package let number: Int
-    private let descriptor: CInt
+    package let descriptor: CInt
 
     package struct Failed: Error { package var code: CInt }
 

@@ -1,14 +1,15 @@
 import NIOCore
+import NIOPosix
 import Synchronization
 
 /// Passes the parts of a result or a dump from the event loop to the task that reads them.
 ///
 /// The window of the connection limits the number of bytes that this object keeps, unless ``buffer()`` was called.
 final class ResponseStream: Sendable {
-    typealias Outcome = Result<[ResultPart], DqliteError>
+    private typealias Outcome = Result<(parts: [ResultPart], spooled: PartQueue.Spooled?), DqliteError>
 
     private struct State {
-        var parts: [ResultPart] = []
+        var parts = PartQueue()
         /// Success or the error that ended the result, or `nil` if more parts may arrive. The reading task receives
         /// this after all parts.
         var end: Result<Void, DqliteError>?
@@ -22,18 +23,7 @@ final class ResponseStream: Sendable {
         var advance = 0
         /// Whether more than the window may be unread.
         var isBuffering = false
-
-        /// Returns the number of bytes to report as read, so that the node sends more.
-        mutating func takeAdvance() -> Int {
-            guard self.isBuffering, self.end == nil else { return 0 }
-            let bytes = max(0, min(self.unread, ResponseStream.maximumBuffer) - self.advance)
-            self.advance += bytes
-            return bytes
-        }
     }
-
-    /// The number of unread bytes at which a buffered result pauses.
-    static let maximumBuffer = 64 << 20
 
     let id: UInt64
     /// The task that reads the result.
@@ -66,15 +56,32 @@ final class ResponseStream: Sendable {
 
     /// Delivers a part of the result.
     func append(_ part: ResultPart, isLast: Bool) {
-        let (waiter, advance) = self.state.withLock { state -> (CheckedContinuation<Outcome, Never>?, Int) in
-            guard !state.isAbandoned else { return (nil, 0) }
+        let (waiter, isBuffering) = self.state.withLock { state -> (CheckedContinuation<Outcome, Never>?, Bool) in
+            guard !state.isAbandoned else { return (nil, false) }
             if isLast { state.end = .success(()) }
             if state.waiter == nil { state.parts.append(part) }
             state.unread += part.wireSize
-            return (state.waiter.take(), state.takeAdvance())
+            return (state.waiter.take(), state.isBuffering)
+        }
+        if isBuffering { self.receiveMore() }
+        waiter?.resume(returning: .success(([part], nil)))
+    }
+
+    /// Lets the node continue a buffered result. If too much of it is in memory, moves that to a file first.
+    private func receiveMore() {
+        let (advance, batch) = self.state.withLock { state -> (Int, PartQueue.Batch?) in
+            guard state.end == nil, !state.isAbandoned else { return (0, nil) }
+            guard !state.parts.isFull else { return (0, state.parts.beginBatch()) }
+            defer { state.advance = state.unread }
+            return (state.unread - state.advance, nil)
         }
         if advance > 0 { self.link.consumed(self.id, bytes: advance) }
-        waiter?.resume(returning: .success([part]))
+        guard let batch else { return }
+        NIOThreadPool.singleton.submit { _ in
+            guard let written = batch.write() else { return }
+            self.state.withLock { if !$0.isAbandoned { $0.parts.finish(written) } }
+            self.receiveMore()
+        }
     }
 
     /// Ends the result with an error.
@@ -93,25 +100,32 @@ final class ResponseStream: Sendable {
     /// Returns the parts that have arrived. If there are none, waits for the next one. Returns an empty array at the
     /// end of the result.
     func next() async throws(DqliteError) -> [ResultPart] {
-        if let ready = self.take(waitingWith: nil) { return try ready.get() }
-        let outcome = await withTaskCancellationHandler {
-            await withCheckedContinuation { continuation in
-                if let ready = self.take(waitingWith: continuation) { continuation.resume(returning: ready) }
+        var outcome = self.take(waitingWith: nil)
+        if outcome == nil {
+            outcome = await withTaskCancellationHandler {
+                await withCheckedContinuation { continuation in
+                    if let ready = self.take(waitingWith: continuation) { continuation.resume(returning: ready) }
+                }
+            } onCancel: {
+                self.cancel()
             }
-        } onCancel: {
-            self.cancel()
         }
-        return try outcome.get()
+        let ready = try outcome?.get()
+        guard let spooled = ready?.spooled else { return ready?.parts ?? [] }
+        guard let body = try? await NIOThreadPool.singleton.runIfActive({ spooled.file.read(spooled.range) }) else {
+            self.cancel()
+            throw DqliteError(
+                .cancelled, message: Task.isCancelled ? nil : "cannot read the temporary file of the rows")
+        }
+        return [ResultPart(body: body, wireSize: spooled.wireSize)]
     }
 
     private func take(waitingWith continuation: CheckedContinuation<Outcome, Never>?) -> Outcome? {
         self.state.withLock { state in
             if state.isAbandoned { return .failure(self.cancellation(state)) }
-            if !state.parts.isEmpty {
-                defer { state.parts = [] }
-                return .success(state.parts)
-            }
-            if let end = state.end { return end.map { [] } }
+            if let spooled = state.parts.takeSpooled() { return .success(([], spooled)) }
+            if case let parts = state.parts.takeAll(), !parts.isEmpty { return .success((parts, nil)) }
+            if let end = state.end { return end.map { ([], nil) } }
             if let continuation {
                 precondition(state.waiter == nil, "only one task can read a result")
                 state.waiter = continuation
@@ -122,26 +136,24 @@ final class ResponseStream: Sendable {
 
     /// Reports that the program has read `bytes` of the result.
     func consumed(_ bytes: Int) {
-        let unreported = self.state.withLock { state in
+        let (unreported, isBuffering) = self.state.withLock { state in
             let reported = min(bytes, state.advance)
             state.unread -= bytes
             state.advance -= reported
-            return bytes - reported + state.takeAdvance()
+            return (bytes - reported, state.isBuffering)
         }
         if unreported > 0 { self.link.consumed(self.id, bytes: unreported) }
+        if isBuffering { self.receiveMore() }
     }
 
     /// Whether more parts may arrive.
     var isRunning: Bool { self.state.withLock { $0.end == nil && !$0.isAbandoned } }
 
-    /// Receives the result even if the program does not read it, up to ``maximumBuffer``.
+    /// Receives the result even if the program does not read it, up to the limits of ``PartQueue``.
     func buffer() {
         self.reader.release()
-        let advance = self.state.withLock { state in
-            state.isBuffering = true
-            return state.takeAdvance()
-        }
-        if advance > 0 { self.link.consumed(self.id, bytes: advance) }
+        self.state.withLock { $0.isBuffering = true }
+        self.receiveMore()
     }
 
     /// Discards the rest of the result, and cancels the request if it is still running. Returns `true` if it was
@@ -152,7 +164,7 @@ final class ResponseStream: Sendable {
             state -> (CheckedContinuation<Outcome, Never>?, DqliteError, Bool) in
             defer {
                 state.isAbandoned = true
-                state.parts = []
+                state.parts = PartQueue()
                 state.waiter = nil
             }
             return (state.waiter, self.cancellation(state), !state.isAbandoned && state.end == nil)

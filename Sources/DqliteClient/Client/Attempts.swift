@@ -34,6 +34,8 @@ extension DqliteError {
 struct Attempts: Sendable {
     let deadline: NIODeadline
     private var backoff: Backoff
+    /// The error of the previous attempt if the node was busy.
+    private var wasBusy: DqliteError?
     private var random = SystemRandomNumberGenerator()
 
     init(until deadline: NIODeadline, policy: DqliteClientConfiguration.RetryPolicy) {
@@ -46,8 +48,16 @@ struct Attempts: Sendable {
     ///
     /// - Parameter isIdempotent: Whether it is safe to run the request twice.
     mutating func pause(after error: DqliteError, isIdempotent: Bool, now: NIODeadline) -> Duration? {
-        guard error.isAboutLeader || error.isBusy, isIdempotent || error.outcome == .notCommitted else { return nil }
+        let isPassing = error.isAboutLeader || error.isBusy || error.code == .tooManyRequests
+        guard isPassing, isIdempotent || error.outcome == .notCommitted else { return nil }
+        self.wasBusy = error.isBusy ? error : nil
         return self.pause(now: now)
+    }
+
+    /// Returns the error of a call whose last attempt has failed. If that one had too little time to find out that the
+    /// database is still locked, returns the error of the attempt before.
+    func lastError(_ error: DqliteError) -> DqliteError {
+        error.code == .deadlineExceeded && error.outcome == .notCommitted ? self.wasBusy ?? error : error
     }
 
     /// Returns how long to wait before running a transaction again, or `nil` if it must not run again or the deadline
@@ -59,8 +69,10 @@ struct Attempts: Sendable {
     mutating func pause(
         after error: DqliteError, hasBegun: Bool, retry: DqliteTransactionRetry, now: NIODeadline
     ) -> Duration? {
+        guard hasBegun else { return self.pause(after: error, isIdempotent: true, now: now) }
         let mayRepeat = retry == .ifNotCommitted && error.outcome == .notCommitted && error.isTemporary
-        return mayRepeat || !hasBegun && (error.isAboutLeader || error.isBusy) ? self.pause(now: now) : nil
+        self.wasBusy = nil
+        return mayRepeat ? self.pause(now: now) : nil
     }
 
     /// Returns how long to wait before the next attempt, or `nil` if the deadline is too close.
@@ -68,4 +80,9 @@ struct Attempts: Sendable {
         let pause = self.backoff.next(using: &self.random)
         return now + TimeAmount(pause) < self.deadline ? pause : nil
     }
+}
+
+extension NIODeadline {
+    /// Returns the time limit for a request that must end at this deadline.
+    func timeout(from now: NIODeadline) -> Duration { .nanoseconds(max(1_000_000, (self - now).nanoseconds)) }
 }

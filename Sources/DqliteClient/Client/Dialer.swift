@@ -12,6 +12,7 @@ struct Dialer: Sendable {
     let maximumIdleConnections: Int
     let eventLoopGroup: any EventLoopGroup
     let logger: Logger
+    let telemetry = Telemetry()
     private let localNode: LocalDial?
     /// Replaces TCP in tests.
     private let open: Open?
@@ -40,11 +41,12 @@ struct Dialer: Sendable {
         if self.configuration.encoding == .protobuf,
             let transport = self.localNode?(address, ConnectionLimits(self.configuration), self.eventLoopGroup.next())
         {
-            return ConnectionLink(transport: transport, encoding: .protobuf)
+            return ConnectionLink(transport: transport, encoding: .protobuf, telemetry: self.telemetry)
         }
         if let open { return try await open(address) }
         return try await ConnectionLink.connect(
-            to: address, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger)
+            to: address, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger,
+            telemetry: self.telemetry)
     }
 
     /// Asks the node at an address for the address of the leader. Returns `nil` if the node does not know the leader.

@@ -34,7 +34,8 @@ extension DqliteClient {
         options.write?.resolves = true
         while self.now < attempts.deadline, let leader = try? await self.board.leader(until: attempts.deadline) {
             do throws(DqliteError) {
-                let lease = try await leader.lease(for: .read, until: attempts.deadline)
+                let lease = try await leader.lease(
+                    for: .read, in: self.configuration.database, until: attempts.deadline)
                 defer { lease.endTurn() }
                 guard lease.connection.opened.clusterNumber == write.cluster else { break }
                 return try await send(lease, options, attempts.deadline)

@@ -12,17 +12,31 @@ extension DqliteClient: Service {
 
     /// Does the same as ``run()``, but ignores a graceful shutdown.
     func runUntilCanceled() async {
+        guard self.mainDatabase == nil else {
+            // The other client does the work.
+            while !Task.isCancelled { await self.board.eventLoop.wait(for: .seconds(86_400)) }
+            return
+        }
         self.board.begin()
+        // A slow store must not delay the checks of the leader.
+        let (lists, members) = AsyncStream.makeStream(of: [DqliteServer].self, bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
-            await self.searchAndWatch { former in group.addTask { await self.watch(former: former) } }
+            group.addTask { await self.updateStore(with: lists) }
+            await self.searchAndWatch(members) { former in group.addTask { await self.watch(former: former) } }
+            members.finish()
         }
         self.board.end()
     }
 
+    /// Receives the members of the cluster whenever the leader has listed them.
+    private typealias Members = AsyncStream<[DqliteServer]>.Continuation
+
     /// - Parameter lost: Called with each leader that the client no longer uses for new calls.
-    private func searchAndWatch(lost: (LeaderConnection) -> Void) async {
+    private func searchAndWatch(_ members: Members, lost: (LeaderConnection) -> Void) async {
+        var hadLeader = false
         while true {
-            await self.board.waitForDemand()
+            // An idle client keeps following its cluster, whose members could otherwise all change unnoticed.
+            await self.board.waitForDemand(atMost: hadLeader ? self.configuration.refreshInterval : nil)
             if Task.isCancelled { return }
             guard let (address, link) = await self.search() else { return }
             do throws(DqliteError) {
@@ -31,7 +45,8 @@ extension DqliteClient: Service {
                 leader.closeFuture.whenComplete { _ in self.board.forget(leader) }
                 self.logger.debug("Found the leader", metadata: ["address": "\(address)"])
                 self.board.publish(leader)
-                await self.watch(leader)
+                hadLeader = true
+                await self.watch(leader, members)
                 lost(leader)
             } catch {
                 self.board.note(error)
@@ -44,26 +59,34 @@ extension DqliteClient: Service {
         }
     }
 
+    /// The result of one of the tasks of a search.
+    private enum Finding: Sendable {
+        case event(LeaderSearch<ConnectionLink>.Event, from: DqliteAddress)
+        case stored([DqliteAddress])
+    }
+
     /// Returns the leader and a connection to it, or `nil` if the task is canceled.
     private func search() async -> (DqliteAddress, ConnectionLink)? {
         var search = LeaderSearch<ConnectionLink>(
             addresses: self.board.addresses(seeds: self.configuration.seeds),
             pollInterval: self.configuration.pollInterval, policy: self.configuration.retry)
-        typealias AddressEvent = (LeaderSearch<ConnectionLink>.Event, from: DqliteAddress)
-        return await withTaskGroup(of: AddressEvent.self) { group in
+        return await withTaskGroup(of: Finding.self) { group in
+            if self.store != nil {
+                group.addTask { .stored(await self.storedAddresses()) }
+            }
             var found: (DqliteAddress, ConnectionLink)?
             var actions = search.begin()
             while true {
                 for action in actions {
                     switch action {
                     case .connect(let address):
-                        group.addTask { (await self.connect(to: address), address) }
+                        group.addTask { .event(await self.connect(to: address), from: address) }
                     case .ask(let address, let link):
-                        group.addTask { (await self.ask(link, at: address), address) }
+                        group.addTask { .event(await self.ask(link, at: address), from: address) }
                     case .wait(let address, let duration, let number):
                         group.addTask {
                             await self.board.eventLoop.wait(for: duration)
-                            return (.waited(number), address)
+                            return .event(.waited(number), from: address)
                         }
                     case .close(let link): link.close(DqliteError(.connectionClosed))
                     case .found(let address, let link):
@@ -72,17 +95,25 @@ extension DqliteClient: Service {
                     }
                 }
                 // Also collect the results of canceled tasks, because such a task may already have connected.
-                guard let (event, address) = await group.next() else { return found }
+                guard let finding = await group.next() else { return found }
                 if Task.isCancelled, found == nil {
                     for case .close(let link) in search.end() { link.close(DqliteError(.connectionClosed)) }
                     group.cancelAll()
                 }
-                if found != nil || Task.isCancelled {
-                    if case .connected(let link) = event { link.close(DqliteError(.connectionClosed)) }
-                    actions = []
-                } else {
+                actions = []
+                switch finding {
+                case _ where found != nil || Task.isCancelled:
+                    if case .event(.connected(let link), _) = finding { link.close(DqliteError(.connectionClosed)) }
+                case .event(let event, let address):
                     actions = search.received(event, from: address)
                     self.board.note(search.lastError)
+                case .stored(let addresses):
+                    actions = addresses.compactMap { search.add($0) }
+                    // Another program may update the store.
+                    group.addTask {
+                        await self.board.eventLoop.wait(for: self.configuration.refreshInterval)
+                        return .stored(Task.isCancelled ? [] : await self.storedAddresses())
+                    }
                 }
             }
         }
@@ -106,12 +137,17 @@ extension DqliteClient: Service {
     }
 
     /// Monitors the leader. Returns when the leader is lost or the task is canceled.
-    private func watch(_ leader: LeaderConnection) async {
-        if let members = try? await leader.addresses(timeout: self.configuration.probeTimeout), !members.isEmpty {
-            self.board.set(members: members)
-        }
+    private func watch(_ leader: LeaderConnection, _ members: Members) async {
         var wasBusy = false
+        var nextRefresh = self.now
         while !Task.isCancelled {
+            if self.now >= nextRefresh {
+                nextRefresh = self.now + TimeAmount(self.configuration.refreshInterval)
+                if let servers = try? await leader.servers(timeout: self.configuration.probeTimeout), !servers.isEmpty {
+                    self.board.set(members: servers.map(\.address))
+                    members.yield(servers)
+                }
+            }
             // The next search needs these addresses, and DNS may have failed together with the leader.
             for host in self.board.addresses(seeds: []).prefix(LeaderSearch<ConnectionLink>.maximumAddresses)
                 .compactMap(\.host)
@@ -152,6 +188,8 @@ extension DqliteClient: Service {
             return try await leader.isLeading(timeout: self.configuration.livenessTimeout)
         } catch {
             if Task.isCancelled { return nil }
+            // Open results can use up the requests of a connection.
+            if error.code == .tooManyRequests || error.isBusy { return true }
             self.logger.debug("The leader does not respond", metadata: ["address": "\(leader.address)"])
             self.board.note(error)
             leader.close(

@@ -21,6 +21,13 @@ public final class DqliteClient: DqliteQueryable {
     let dialer: Dialer
     let board: LeaderBoard
     let logger: Logger
+    let store: (any DqliteServerStore)?
+    /// The database of the client that this one shares its connections with, or `nil` if it has its own.
+    let mainDatabase: String?
+    /// The database as requests name it: empty if session 0 has opened it.
+    private let namedDatabase: String
+    /// A description of the first invalid setting, or `nil`.
+    private let problem: String?
     /// The number of short reads that ran in this process.
     private let reads = Atomic<UInt64>(0)
 
@@ -37,6 +44,22 @@ public final class DqliteClient: DqliteQueryable {
         self.init(
             configuration: configuration,
             dialer: Dialer(configuration, eventLoopGroup: eventLoopGroup, logger: logger), logger: logger)
+    }
+
+    /// Creates a client that keeps the members of the cluster in a store, so that it finds the cluster after a restart.
+    ///
+    /// - Parameters:
+    ///   - configuration: How to find the cluster. Its seeds may be empty if the store contains servers.
+    ///   - store: The store, which the client reads when it looks for the leader, and updates when the members change.
+    ///   - eventLoopGroup: The event loops for the connections.
+    ///   - logger: The logger. The client logs a warning if it cannot use the store.
+    public convenience init(
+        configuration: DqliteClientConfiguration, store: any DqliteServerStore,
+        eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, logger: Logger
+    ) {
+        self.init(
+            configuration: configuration, dialer: Dialer(configuration, eventLoopGroup: eventLoopGroup, logger: logger),
+            store: store, logger: logger)
     }
 
     /// Creates a client that uses a node in its own process without a socket.
@@ -56,7 +79,8 @@ public final class DqliteClient: DqliteQueryable {
         configuration.readConsistency = .stale(maximumLag: .seconds(1))
         let link = try await self.dialer.connect(to: address)
         return try await DqliteConnection.open(
-            on: link, address: address, database: self.configuration.database, configuration: configuration,
+            on: link, address: address, database: self.mainDatabase ?? self.configuration.database,
+            configuration: configuration,
             eventLoopGroup: self.dialer.eventLoopGroup, logger: self.logger,
             deadline: self.now + TimeAmount(configuration.connectTimeout), isStateless: true)
     }
@@ -64,11 +88,22 @@ public final class DqliteClient: DqliteQueryable {
     /// Sets the addresses at which the client first looks for the leader. Call this before ``run()``.
     package func setMembers(_ addresses: [DqliteAddress]) { self.board.set(members: addresses) }
 
-    init(configuration: DqliteClientConfiguration, dialer: Dialer, logger: Logger) {
+    /// - Parameter main: The client whose connections this one shares.
+    init(
+        configuration: DqliteClientConfiguration, dialer: Dialer, store: (any DqliteServerStore)? = nil, logger: Logger,
+        sharing main: DqliteClient? = nil
+    ) {
         self.configuration = configuration
         self.dialer = dialer
-        self.board = LeaderBoard(eventLoop: dialer.eventLoopGroup.next())
+        self.board = main?.board ?? LeaderBoard(eventLoop: dialer.eventLoopGroup.next())
+        self.store = store
         self.logger = logger
+        self.mainDatabase = main.map { $0.mainDatabase ?? $0.configuration.database }
+        let isOther = self.mainDatabase?.hasSameBytes(as: configuration.database) == false
+        self.namedDatabase = isOther ? configuration.database : ""
+        self.problem =
+            isOther && configuration.database.isEmpty
+            ? "the name of the database is empty" : configuration.problem(hasStore: store != nil)
     }
 
     /// Runs a client while `body` uses it.
@@ -91,7 +126,13 @@ public final class DqliteClient: DqliteQueryable {
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        if let result = self.read(query) {
+        if let telemetry = self.dialer.telemetry, !options.isMeasured {
+            return try await telemetry.measure(.query, sql: query.sql, in: self.configuration.database, file, line) {
+                () async throws(DqliteError) in
+                try await self.query(query, options: options.measured, file: file, line: line)
+            }
+        }
+        if !options.includesDeclaredTypes, let result = self.read(query) {
             await self.yieldIfNeeded()
             return result
         }
@@ -105,14 +146,20 @@ public final class DqliteClient: DqliteQueryable {
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        try await self.attempt(query, options, file, line, send: self.executing(query, file, line))
+        if let telemetry = self.dialer.telemetry, !options.isMeasured {
+            return try await telemetry.measure(.execute, sql: query.sql, in: self.configuration.database, file, line) {
+                () async throws(DqliteError) in
+                try await self.execute(query, options: options.measured, file: file, line: line)
+            }
+        }
+        return try await self.attempt(query, options, file, line, send: self.executing(query, file, line))
     }
 
     /// Returns a function that runs a statement without a session.
     func executing(_ query: DqliteQuery, _ file: String, _ line: Int) -> Send<DqliteExecuteResult> {
         { (lease, options, deadline) async throws(DqliteError) in
             var options = options
-            options.timeout = .nanoseconds(max(1_000_000, (deadline - self.now).nanoseconds))
+            options.timeout = deadline.timeout(from: self.now)
             return try await lease.connection.execute(query, options: options, in: nil, file: file, line: line)
         }
     }
@@ -120,10 +167,10 @@ public final class DqliteClient: DqliteQueryable {
     /// Runs a short read if the leader is in this process. Returns `nil` if the read has to run as a request, which
     /// reports all errors.
     private func read(_ query: DqliteQuery) -> DqliteRowSequence? {
-        guard self.dialer.hasLocalNode, query.bindings.problem == nil, !Task.isCancelled,
+        guard self.dialer.hasLocalNode, query.bindings.problem == nil, self.problem == nil, !Task.isCancelled,
             OpenTransaction.current.isEmpty
         else { return nil }
-        return self.board.currentLeader?.read(query).map { DqliteRowSequence($0) }
+        return self.board.currentLeader?.read(query, in: self.namedDatabase).map { DqliteRowSequence($0) }
     }
 
     /// Lets other tasks run from time to time. A task that only runs short reads never waits, so it could otherwise
@@ -142,7 +189,8 @@ public final class DqliteClient: DqliteQueryable {
                 let leader = try await self.board.leader(until: attempts.deadline)
                 var options = options
                 do throws(DqliteError) {
-                    let lease = try await leader.lease(for: isIdempotent ? .read : .write, until: attempts.deadline)
+                    let lease = try await leader.lease(
+                        for: isIdempotent ? .read : .write, in: self.configuration.database, until: attempts.deadline)
                     defer { lease.endTurn() }
                     if !isIdempotent { options.write = lease.connection.makeWrite() }
                     return try await send(lease, options, attempts.deadline)
@@ -158,7 +206,7 @@ public final class DqliteClient: DqliteQueryable {
                         continue
                     }
                     guard let pause = attempts.pause(after: error, isIdempotent: isIdempotent, now: self.now) else {
-                        throw isIdempotent ? error.with(outcome: .notCommitted) : error
+                        throw attempts.lastError(isIdempotent ? error.with(outcome: .notCommitted) : error)
                     }
                     await self.board.eventLoop.wait(for: pause)
                 }
@@ -199,14 +247,18 @@ public final class DqliteClient: DqliteQueryable {
 
     /// Opens a session with the leader. The caller must close its connection, and keep the lease until then, because
     /// the client monitors a leader only while leases exist.
-    func openSession(_ attempts: inout Attempts) async throws(DqliteError) -> LeaderConnection.Lease {
+    func openSession(_ attempts: inout Attempts, for use: CallLimits.Use = .session) async throws(DqliteError)
+        -> LeaderConnection.Lease
+    {
         while true {
             let leader = try await self.board.leader(until: attempts.deadline)
             do throws(DqliteError) {
-                return try await leader.lease(for: .session, until: attempts.deadline)
+                return try await leader.lease(for: use, in: self.configuration.database, until: attempts.deadline)
             } catch {
                 self.note(error, leader)
-                guard let pause = attempts.pause(after: error, isIdempotent: true, now: self.now) else { throw error }
+                guard let pause = attempts.pause(after: error, isIdempotent: true, now: self.now) else {
+                    throw attempts.lastError(error)
+                }
                 await self.board.eventLoop.wait(for: pause)
             }
         }
@@ -218,7 +270,7 @@ public final class DqliteClient: DqliteQueryable {
 
     func begin(_ options: DqliteCallOptions, onlyReads: Bool = false) throws(DqliteError) -> Attempts {
         try OpenTransaction.check(self, onlyReads: onlyReads)
-        if let problem = self.configuration.problem { throw DqliteError(.invalidConfiguration, message: problem) }
+        if let problem = self.problem { throw DqliteError(.invalidConfiguration, message: problem) }
         let timeout = options.timeout ?? self.configuration.callTimeout
         return Attempts(until: self.now + TimeAmount(timeout), policy: self.configuration.retry)
     }

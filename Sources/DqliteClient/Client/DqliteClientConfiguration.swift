@@ -31,6 +31,9 @@ public struct DqliteClientConfiguration: Hashable, Sendable {
     /// The interval at which the client checks whether the leader still responds while requests are in flight, and the
     /// time limit for each check. If a check fails, the client closes its connections to the leader.
     public var livenessTimeout: Duration = .seconds(1)
+    /// The interval at which the client asks the leader for the members of the cluster. While it has no leader, it
+    /// reads its store again at this interval.
+    public var refreshInterval: Duration = .seconds(5)
     /// The pauses between attempts.
     public var retry = RetryPolicy()
     /// The largest number of idle connections that the client keeps open with the dqlite encoding. With the protobuf
@@ -50,13 +53,13 @@ public struct DqliteClientConfiguration: Hashable, Sendable {
         self.database = database
     }
 
-    /// A description of the first invalid setting, or `nil` if the configuration is valid.
-    var problem: String? {
-        if self.seeds.isEmpty { return "seeds is empty; add the address of at least one node" }
+    /// Returns a description of the first invalid setting, or `nil` if the configuration is valid.
+    func problem(hasStore: Bool) -> String? {
+        if self.seeds.isEmpty, !hasStore { return "seeds is empty; add the address of at least one node" }
         let durations: [(String, Duration)] = [
             ("callTimeout", self.callTimeout), ("probeTimeout", self.probeTimeout),
             ("pollInterval", self.pollInterval), ("livenessTimeout", self.livenessTimeout),
-            ("retry.initialBackoff", self.retry.initialBackoff),
+            ("retry.initialBackoff", self.retry.initialBackoff), ("refreshInterval", self.refreshInterval),
         ]
         for (name, duration) in durations where duration <= .zero { return "\(name) is not positive" }
         if self.retry.maximumBackoff < self.retry.initialBackoff {

@@ -83,8 +83,8 @@ final class LeaderBoard: Sendable {
 
     func begin() { self.state.withLock { $0.isRunning = true } }
 
-    /// Waits until a call needs the leader.
-    func waitForDemand() async { await self.pause { !$0.waiters.isEmpty } }
+    /// Waits until a call needs the leader, but no longer than `duration`.
+    func waitForDemand(atMost duration: Duration?) async { await self.pause(atMost: duration) { !$0.waiters.isEmpty } }
 
     /// Waits until the leader is lost, but no longer than `duration`.
     ///

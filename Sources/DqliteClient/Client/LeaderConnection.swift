@@ -5,38 +5,37 @@ import Synchronization
 
 /// The connections to the current leader.
 ///
-/// With the protobuf encoding, there is one connection, and requests without a session share its session 0. With the
-/// dqlite encoding, each request uses an idle connection or opens a new one.
+/// With the protobuf encoding, there is one connection, and the requests without a session of all databases share its
+/// session 0. With the dqlite encoding, and for other databases on an older node, each request uses an idle session or
+/// opens a new one.
 final class LeaderConnection: Sendable {
     private struct State {
         /// The number of leases: requests in flight, results that are still being read, and open sessions.
         var users = 0
         var isRetired = false
-        /// The idle connections. With the protobuf encoding, this is always empty.
+        /// The idle sessions, with the oldest one first.
         var idle: [DqliteConnection] = []
         /// All open connections, whether idle or in use.
         var links: [ObjectIdentifier: ConnectionLink] = [:]
-    }
-
-    /// The purpose of a lease.
-    enum Use {
-        case read, write, session
     }
 
     /// The use of a connection by one request or session. It ends when the lease is deallocated.
     final class Lease: Sendable {
         let leader: LeaderConnection
         let connection: DqliteConnection
-        private let turn: Mutex<Turns?>
+        private let ticket: Mutex<CallLimits.Ticket>
 
-        init(leader: LeaderConnection, connection: DqliteConnection, turn: Turns?) {
+        init(leader: LeaderConnection, connection: DqliteConnection, ticket: CallLimits.Ticket) {
             self.leader = leader
             self.connection = connection
-            self.turn = Mutex(turn)
+            self.ticket = Mutex(ticket)
         }
 
         /// Lets the next call run. A result keeps only its lease, so that it holds up nothing while it is not read.
-        func endTurn() { self.turn.withLock { $0.take() }?.release() }
+        func endTurn() { self.ticket.withLock { $0.release() } }
+
+        /// Records that the session no longer waits for the write lock.
+        func endWait() { self.ticket.withLock { $0.releaseOwn() } }
 
         deinit {
             self.endTurn()
@@ -44,34 +43,20 @@ final class LeaderConnection: Sendable {
         }
     }
 
-    /// The number of reads, and that of writes, that wait for their first response at the same time.
-    private static let maximumRequests = 64
-    /// The number of sessions that a node allows on a connection by default.
-    private static let maximumSessions = 256
-
     let address: DqliteAddress
     private let dialer: Dialer
-    private let database: String
     /// Session 0 with the protobuf encoding, or the first connection with the dqlite encoding.
     private let first: DqliteConnection
     private let state = Mutex(State())
-    private let reads: Turns
-    private let writes: Turns
-    /// The turns of sessions, or `nil` if they do not share a socket.
-    private let sessions: Turns?
+    private let limits: CallLimits
 
     /// - Parameter link: The connection on which the leader was found. It is closed if this initializer throws.
     init(
         on link: ConnectionLink, address: DqliteAddress, database: String, dialer: Dialer
     ) async throws(DqliteError) {
         self.address = address
-        self.database = database
         self.dialer = dialer
-        let requests = max(1, min(Self.maximumRequests, dialer.configuration.maximumQueuedRequests / 4))
-        self.reads = Turns(limit: requests, eventLoop: link.eventLoop)
-        self.writes = Turns(limit: requests, eventLoop: link.eventLoop)
-        let sharesSocket = link.encoding == .protobuf && !link.isLocal
-        self.sessions = sharesSocket ? Turns(limit: Self.maximumSessions, eventLoop: link.eventLoop) : nil
+        self.limits = CallLimits(for: link, dialer.configuration)
         self.first = try await DqliteConnection.open(
             on: link, address: address, database: database, configuration: dialer.configuration,
             eventLoopGroup: dialer.eventLoopGroup, logger: dialer.logger,
@@ -92,52 +77,53 @@ final class LeaderConnection: Sendable {
 
     /// Waits for a turn, and returns a connection for one request, or a new session. The caller must close a session's
     /// connection before releasing the lease.
-    func lease(for use: Use, until deadline: NIODeadline) async throws(DqliteError) -> Lease {
-        let turns = use == .session ? self.sessions : use == .read ? self.reads : self.writes
-        try await turns?.take(until: deadline)
+    func lease(
+        for use: CallLimits.Use, in database: String, until deadline: NIODeadline
+    ) async throws(DqliteError) -> Lease {
+        var ticket = try await self.limits.admit(use, in: database, until: deadline)
         do throws(DqliteError) {
-            let connection = try await use == .session ? self.openSession() : self.takeConnection()
-            return Lease(leader: self, connection: connection, turn: turns)
+            let connection =
+                try await use == .read || use == .write ? self.takeConnection(database) : self.openSession(database)
+            return Lease(leader: self, connection: connection, ticket: ticket)
         } catch {
-            turns?.release()
+            ticket.release()
             // The request was not sent. If the leader has not responded in time, look for another one.
             guard error.code == .deadlineExceeded else { throw error.with(outcome: .notCommitted) }
             throw DqliteError(.connectFailed, message: error.message, underlyingError: error)
         }
     }
 
-    private func takeConnection() async throws(DqliteError) -> DqliteConnection {
-        let shared = self.first.link.encoding == .protobuf ? self.first : nil
-        let (idle, isRetired) = self.state.withLock { state -> (DqliteConnection?, Bool) in
-            if state.isRetired { return (nil, true) }
-            let connection = shared ?? state.idle.popLast()
-            if connection != nil { state.users += 1 }
-            return (connection, false)
+    private func takeConnection(_ database: String) async throws(DqliteError) -> DqliteConnection {
+        let shared = self.first.shared(with: database)
+        let ready = try self.state.withLock { state throws(DqliteError) -> DqliteConnection? in
+            if state.isRetired { throw Self.retired }
+            let index = state.idle.lastIndex { $0.database.hasSameBytes(as: database) }
+            guard let connection = shared ?? index.map({ state.idle.remove(at: $0) }) else { return nil }
+            state.users += 1
+            return connection
         }
-        if isRetired { throw Self.retired }
-        if let idle { return idle }
-        let connection = try await self.connect()
-        self.state.withLock { $0.users += 1 }
-        return connection
+        if let ready { return ready }
+        return try await self.openSession(database)
     }
 
     /// Runs a short read on the calling thread, or returns `nil` if it has to run as a request.
-    func read(_ query: DqliteQuery) -> RowMemory? { self.first.link.read(query, in: "") }
+    ///
+    /// - Parameter database: The name of the database, or an empty string for the client's own.
+    func read(_ query: DqliteQuery, in database: String) -> RowMemory? { self.first.link.read(query, in: database) }
 
-    private func openSession() async throws(DqliteError) -> DqliteConnection {
+    private func openSession(_ database: String) async throws(DqliteError) -> DqliteConnection {
         if self.state.withLock({ $0.isRetired }) { throw Self.retired }
         let isShared = self.first.link.encoding == .protobuf
-        let session = isShared ? try await self.first.openSession() : try await self.connect()
+        let session = isShared ? try await self.first.openSession(database: database) : try await self.connect(database)
         self.state.withLock { $0.users += 1 }
         return session
     }
 
-    private func connect() async throws(DqliteError) -> DqliteConnection {
-        if self.state.withLock({ $0.isRetired }) { throw Self.retired }
+    private func connect(_ database: String) async throws(DqliteError) -> DqliteConnection {
         let link = try await self.dialer.connect(to: self.address)
         self.note(link)
         return try await DqliteConnection.open(
-            on: link, address: self.address, database: self.database, configuration: self.dialer.configuration,
+            on: link, address: self.address, database: database, configuration: self.dialer.configuration,
             eventLoopGroup: self.dialer.eventLoopGroup, logger: self.dialer.logger,
             deadline: link.now + TimeAmount(self.dialer.configuration.connectTimeout))
     }
@@ -147,19 +133,19 @@ final class LeaderConnection: Sendable {
     }
 
     private func release(_ connection: DqliteConnection) {
-        let isKept = self.state.withLock { state -> Bool in
+        let isReusable = connection.sessionID != 0 && connection.isOpen
+        let unused = self.state.withLock { state -> [DqliteConnection] in
             state.users -= 1
-            guard connection.link.encoding == .dqlite else { return !state.isRetired || state.users > 0 }
-            guard !state.isRetired else { return false }
-            guard connection.link.isActive, state.idle.count < self.dialer.maximumIdleConnections else {
-                return false
+            guard state.isRetired else {
+                guard isReusable else { return [] }
+                state.idle.append(connection)
+                return state.idle.count > self.dialer.maximumIdleConnections ? [state.idle.removeFirst()] : []
             }
-            state.idle.append(connection)
-            return true
+            // With the protobuf encoding, the last lease that ends after `retire()` closes the shared connection.
+            let isLast = state.users == 0 && self.first.sessionID == 0
+            return (isReusable ? [connection] : []) + (isLast ? [self.first] : [])
         }
-        guard !isKept else { return }
-        // With the protobuf encoding, the last lease that ends after `retire()` closes the shared connection.
-        (connection.link.encoding == .protobuf ? self.first : connection).drop()
+        for connection in unused { connection.drop() }
     }
 
     private func note(_ link: ConnectionLink) {
@@ -183,7 +169,7 @@ final class LeaderConnection: Sendable {
             return state.idle + (state.users == 0 && self.first.link.encoding == .protobuf ? [self.first] : [])
         }
         for connection in unused { connection.drop() }
-        for turns in [self.reads, self.writes, self.sessions] { turns?.close(Self.retired) }
+        self.limits.close(Self.retired)
     }
 
     /// Closes all connections and fails the requests in flight.
@@ -212,10 +198,11 @@ final class LeaderConnection: Sendable {
         if self.hasExactlyOnceSocket { self.first.requester.post(LeaderRequest()) }
     }
 
-    /// Returns the addresses of the cluster's members, according to the leader.
-    func addresses(timeout: Duration) async throws(DqliteError) -> [DqliteAddress] {
-        let lease = Lease(leader: self, connection: try await self.takeConnection(), turn: nil)
+    /// Returns the members of the cluster, according to the leader.
+    func servers(timeout: Duration) async throws(DqliteError) -> [DqliteServer] {
+        let lease = Lease(leader: self, connection: try await self.takeConnection(self.first.database), ticket: .init())
+        defer { withExtendedLifetime(lease) {} }
         let members = try await lease.connection.members(options: .init(timeout: timeout))
-        return members.compactMap { DqliteAddress($0.address) }
+        return members.compactMap { try? DqliteServer($0, file: #fileID, line: #line) }
     }
 }

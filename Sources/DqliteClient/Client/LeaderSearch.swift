@@ -109,7 +109,8 @@ struct LeaderSearch<Link: Sendable>: Sendable {
         return .wait(address, pause, self.lastNumber)
     }
 
-    private mutating func add(_ address: Address) -> Action? {
+    /// Also looks at an address, unless the search already does.
+    mutating func add(_ address: Address) -> Action? {
         guard self.probes[address] == nil, self.probes.count < Self.maximumAddresses else { return nil }
         self.probes[address] = Probe(state: .connecting, backoff: Backoff(self.policy))
         return .connect(address)

@@ -13,11 +13,12 @@ package final class LocalReader: Sendable {
     ///
     /// - Parameter address: The address of the node.
     package func query(
-        _ query: DqliteQuery, at address: DqliteAddress, options: DqliteCallOptions, file: String, line: Int
+        _ query: DqliteQuery, in database: String, at address: DqliteAddress, options: DqliteCallOptions, file: String,
+        line: Int
     ) async throws(DqliteError) -> DqliteRowSequence? {
-        guard let connection = await self.open(at: address) else { return nil }
+        guard !database.isEmpty, let connection = await self.open(at: address) else { return nil }
         do throws(DqliteError) {
-            return try await connection.query(query, options: options, file: file, line: line)
+            return try await connection.shared(with: database)?.query(query, options: options, file: file, line: line)
         } catch {
             guard error.isTemporary || error.isAboutSession else { throw error }
             // Other errors do not concern the connection, which may still return rows to other tasks.

@@ -13,12 +13,21 @@ final class Turns: Sendable {
 
     private let limit: Int
     private let eventLoop: any EventLoop
+    private let timeout: DqliteError
     private let state = Mutex(State())
 
-    init(limit: Int, eventLoop: any EventLoop) {
+    /// - Parameter timeout: The error of a call that gets no turn in time.
+    init(limit: Int, eventLoop: any EventLoop, timeout: DqliteError = Turns.defaultTimeout) {
+        self.timeout = timeout
         self.limit = limit
         self.eventLoop = eventLoop
     }
+
+    static let defaultTimeout = DqliteError(
+        .deadlineExceeded, message: "the call waited for its turn behind other calls")
+
+    /// Whether no call has a turn.
+    var isIdle: Bool { self.state.withLock { $0.taken == 0 } }
 
     /// Waits for a turn. Unless this throws, call ``release()`` afterwards.
     func take(until deadline: NIODeadline) async throws(DqliteError) {
@@ -74,7 +83,6 @@ final class Turns: Sendable {
             }
             return expired
         }
-        let error = DqliteError(.deadlineExceeded, message: "the call waited for its turn behind other calls")
-        for completion in expired { completion.complete(.failure(error)) }
+        for completion in expired { completion.complete(.failure(self.timeout)) }
     }
 }

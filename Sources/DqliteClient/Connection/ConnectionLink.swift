@@ -10,6 +10,7 @@ final class ConnectionLink: Sendable {
     let encoding: WireEncoding
     private let transport: any LinkTransport
     let heartbeats: Heartbeats
+    let telemetry: Telemetry?
     /// The number of calls to a node in the same process.
     private let localCalls = Atomic<UInt64>(0)
     private let lastRequestID = Atomic<UInt64>(0)
@@ -22,7 +23,8 @@ final class ConnectionLink: Sendable {
     /// ``Requester/nodeReadsRevisions()``.
     let readsRevisions = Mutex<Bool?>(nil)
 
-    init(transport: any LinkTransport, encoding: WireEncoding) {
+    init(transport: any LinkTransport, encoding: WireEncoding, telemetry: Telemetry? = nil) {
+        self.telemetry = telemetry
         self.transport = transport
         self.heartbeats = Heartbeats(transport: transport)
         self.encoding = encoding
@@ -99,15 +101,16 @@ extension ConnectionHandler {
 
 extension ConnectionLink {
     /// Creates a link to a channel that has a ``ConnectionHandler``. Call this on the channel's event loop.
-    convenience init(channel: any Channel, encoding: WireEncoding) throws {
+    convenience init(channel: any Channel, encoding: WireEncoding, telemetry: Telemetry? = nil) throws {
         let handler = try channel.pipeline.syncOperations.handler(type: ConnectionHandler.self)
-        self.init(transport: ChannelTransport(channel: channel, handler: handler), encoding: encoding)
+        self.init(
+            transport: ChannelTransport(channel: channel, handler: handler), encoding: encoding, telemetry: telemetry)
     }
 
     /// Connects to a node. If the task is canceled, closes the connection as soon as it is established.
     static func connect(
         to address: DqliteAddress, configuration: DqliteConnectionConfiguration,
-        eventLoopGroup: any EventLoopGroup, logger: Logger
+        eventLoopGroup: any EventLoopGroup, logger: Logger, telemetry: Telemetry? = Telemetry()
     ) async throws(DqliteError) -> ConnectionLink {
         if let problem = configuration.problem { throw DqliteError(.invalidConfiguration, message: problem) }
         let connector = Connector(timeout: TimeAmount(configuration.connectTimeout), dial: configuration.dial)
@@ -118,7 +121,7 @@ extension ConnectionLink {
                 try channel.syncOptions?.setOption(.autoRead, value: false)
                 try channel.pipeline.syncOperations.addHandler(
                     ConnectionHandler(configuration: configuration, logger: logger))
-                return try ConnectionLink(channel: channel, encoding: configuration.encoding.wire)
+                return try ConnectionLink(channel: channel, encoding: configuration.encoding.wire, telemetry: telemetry)
             }
             let loop = channel.eventLoop
             return loop.inEventLoop ? loop.makeCompletedFuture(withResultOf: attach) : loop.submit(attach)

@@ -1,3 +1,5 @@
+import NIOCore
+
 /// Options for a single call, which override the connection's configuration.
 public struct DqliteCallOptions: Hashable, Sendable {
     /// How current the data of a read must be. Only the protobuf encoding supports this option.
@@ -36,10 +38,23 @@ public struct DqliteCallOptions: Hashable, Sendable {
     /// How current the data of a read must be, or `nil` for the connection's setting. The dqlite encoding supports
     /// only `nil`. With other values, the call fails with ``DqliteError/Code-swift.struct/invalidQuery``.
     public var readConsistency: ReadConsistency?
+    /// Whether a query also returns ``DqliteColumns/declaredTypes``.
+    public var includesDeclaredTypes = false
     /// The identity of the request if it is an exactly-once write.
     var write: ExactlyOnceWrite?
     /// Whether the request begins a transaction for which the client sends heartbeats.
     var beginsTransaction = false
+    /// The deadline of BEGIN if the session exists only for this transaction of a client. Otherwise, `nil`.
+    var beginDeadline: NIODeadline?
+    /// Whether the call already has a span and counts in the metrics.
+    var isMeasured = false
+
+    /// These options for the parts of a call that is measured.
+    var measured: DqliteCallOptions {
+        var options = self
+        options.isMeasured = true
+        return options
+    }
 
     public init(timeout: Duration? = nil, readConsistency: ReadConsistency? = nil) {
         self.timeout = timeout

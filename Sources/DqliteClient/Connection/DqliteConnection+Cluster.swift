@@ -140,6 +140,21 @@ extension DqliteConnection {
             }
     }
 
+    /// Returns the names of the cluster's databases in order, except for empty and deleted ones. This requires the
+    /// protobuf encoding. Every node can respond.
+    public func databaseNames(
+        options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) -> [String] {
+        var request = ClusterRequest(format: 1)
+        request.listsDatabases = true
+        let response = try await self.ask(request, options, file, line)
+        guard response.listsDatabases else {
+            throw DqliteError(
+                .invalidQuery, message: "the node is too old to list its databases", file: file, line: line)
+        }
+        return response.databases
+    }
+
     /// Deletes a database on all nodes. This requires the protobuf encoding and a connection to the leader.
     ///
     /// Sessions that use the database find it empty from then on. The first write creates it again.
@@ -165,7 +180,7 @@ extension DqliteConnection {
 }
 
 extension DqliteServer {
-    fileprivate init(_ server: Server, file: String, line: Int) throws(DqliteError) {
+    init(_ server: Server, file: String, line: Int) throws(DqliteError) {
         let role: DqliteRole? =
             switch server.role {
             case .voter: .voter

@@ -32,13 +32,17 @@ public final class DqliteConnection: DqliteQueryable {
     let configuration: DqliteConnectionConfiguration
     let eventLoopGroup: any EventLoopGroup
     let logger: Logger
+    /// Whether each statement names the database, because session 0 has opened another one.
+    private let namesDatabase: Bool
     let transactionSlot = TransactionSlot()
     private let isClosed = Atomic(false)
 
     init(
         link: ConnectionLink, sessionID: UInt64, opened: DatabaseResponse, address: DqliteAddress, database: String,
-        configuration: DqliteConnectionConfiguration, eventLoopGroup: any EventLoopGroup, logger: Logger
+        configuration: DqliteConnectionConfiguration, eventLoopGroup: any EventLoopGroup, logger: Logger,
+        namesDatabase: Bool = false
     ) {
+        self.namesDatabase = namesDatabase
         self.link = link
         self.sessionID = sessionID
         self.opened = opened
@@ -131,6 +135,18 @@ public final class DqliteConnection: DqliteQueryable {
                     "the node closed the connection without a response; a C dqlite node does this because it supports "
                     + "only the dqlite encoding", underlyingError: error)
         }
+    }
+
+    /// Returns session 0 for the statements of a database, or `nil` if the connection cannot run them without a
+    /// session. Do not close the result.
+    func shared(with database: String) -> DqliteConnection? {
+        guard self.sessionID == 0 else { return nil }
+        if database.hasSameBytes(as: self.database) { return self }
+        guard self.opened.sharesConnections else { return nil }
+        return DqliteConnection(
+            link: self.link, sessionID: 0, opened: self.opened, address: self.address, database: database,
+            configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger,
+            namesDatabase: true)
     }
 
     /// Connects to a node, calls `body` with the connection, and closes the connection.
@@ -227,7 +243,8 @@ public final class DqliteConnection: DqliteQueryable {
     ) async throws(DqliteError) -> DqliteRowSequence {
         do throws(DqliteError) {
             try self.checkOpen()
-            return try await self.run(query, in: transaction) { () async throws(DqliteError) in
+            return try await self.run(.query, query, in: transaction, options, file, line) {
+                () async throws(DqliteError) in
                 let parameters = try query.bindings.protocolValues()
                 let message = QuerySQLRequest(
                     databaseID: UInt64(self.databaseID), sql: query.sql, parameters: parameters)
@@ -246,7 +263,8 @@ public final class DqliteConnection: DqliteQueryable {
         _ query: DqliteQuery, options: DqliteCallOptions, in transaction: TransactionState?, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
         do throws(DqliteError) {
-            return try await self.run(query, in: transaction) { () async throws(DqliteError) in
+            return try await self.run(.execute, query, in: transaction, options, file, line) {
+                () async throws(DqliteError) in
                 try await self.send(
                     query, options: options, inTransaction: transaction != nil, file: file, line: line)
             }
@@ -257,8 +275,15 @@ public final class DqliteConnection: DqliteQueryable {
 
     /// Runs `body`, which sends a statement, as part of the transaction if there is one.
     func run<Value>(
-        _ query: DqliteQuery, in transaction: TransactionState?, _ body: () async throws(DqliteError) -> Value
+        _ operation: Telemetry.Operation, _ query: DqliteQuery, in transaction: TransactionState?,
+        _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: () async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {
+        if let telemetry = self.link.telemetry, !options.isMeasured {
+            return try await telemetry.measure(operation, sql: query.sql, in: self.database, file, line) {
+                () async throws(DqliteError) in
+                try await self.run(operation, query, in: transaction, options.measured, file, line, body)
+            }
+        }
         guard let transaction else { return try await body() }
         return try await transaction.run(query, body)
     }
@@ -287,6 +312,12 @@ public final class DqliteConnection: DqliteQueryable {
         _ queries: ArraySlice<DqliteQuery>, options: DqliteCallOptions, in transaction: TransactionState, file: String,
         line: Int
     ) async throws(DqliteError) -> [DqliteExecuteResult] {
+        if let telemetry = self.link.telemetry, !options.isMeasured {
+            return try await telemetry.measure(.execute, sql: queries.first?.sql, in: self.database, file, line) {
+                () async throws(DqliteError) in
+                try await self.executeBatch(queries, options: options.measured, in: transaction, file: file, line: line)
+            }
+        }
         guard self.link.encoding == .protobuf else {
             var results: [DqliteExecuteResult] = []
             for query in queries {
@@ -336,8 +367,11 @@ public final class DqliteConnection: DqliteQueryable {
     func requester(inTransaction: Bool) -> Requester {
         Requester(
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
-            inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0)
+            inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
+            database: self.namesDatabase ? self.database : "")
     }
+
+    var isOpen: Bool { !self.isClosed.load(ordering: .acquiring) && self.link.isActive }
 
     func checkOpen() throws(DqliteError) {
         if self.isClosed.load(ordering: .acquiring) {

@@ -52,7 +52,9 @@ public final class DqlitePreparedStatement: Sendable {
             let message = QueryRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
             let transaction = self.transaction ?? self.connection.transactionSlot.current
-            return try await self.connection.run(DqliteQuery(unsafeSQL: self.sql), in: transaction) {
+            return try await self.connection.run(
+                .query, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
+            ) {
                 () async throws(DqliteError) in
                 try await self.connection.requester(inTransaction: transaction != nil).rows(
                     message, options: options,
@@ -89,7 +91,9 @@ public final class DqlitePreparedStatement: Sendable {
             let message = ExecRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
             let transaction = self.transaction ?? self.connection.transactionSlot.current
-            return try await self.connection.run(DqliteQuery(unsafeSQL: self.sql), in: transaction) {
+            return try await self.connection.run(
+                .execute, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
+            ) {
                 () async throws(DqliteError) in
                 let response = try await self.connection.requester(inTransaction: transaction != nil).call(
                     message, options: options)

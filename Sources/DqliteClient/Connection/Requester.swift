@@ -146,7 +146,8 @@ struct Requester: Sendable {
         // respond, not for programs that read slowly, so the envelope contains only the timeout of the call.
         let (request, stream) = try self.makeStream(message, timeout: options.timeout, options, deadline: deadline)
         let rows = RowIterator(
-            stream: stream, encoding: self.link.encoding, window: self.configuration.resultWindow)
+            stream: stream, encoding: self.link.encoding, window: self.configuration.resultWindow,
+            wantsDeclaredTypes: options.includesDeclaredTypes)
         rows.origin = origin
         origin.transaction?.opened(stream)
         self.link.submit(request, reply: .parts(stream))
@@ -227,6 +228,7 @@ struct Requester: Sendable {
                 window: Message.Response.kind == .rows ? UInt64(self.configuration.resultWindow) : 0,
                 inTransaction: self.inTransaction, body: message.body)
             if Message.needsDatabase { request.database = self.database }
+            request.wantsDeclaredTypes = options.includesDeclaredTypes
             options.write?.mark(&request)
             request.sendsHeartbeats = self.sendsHeartbeats && (self.inTransaction || options.beginsTransaction)
             switch (consistency ?? self.configuration.readConsistency)?.base {

@@ -137,7 +137,7 @@ extension DqliteClient {
     }
 
     private func options(until deadline: NIODeadline) -> DqliteCallOptions {
-        DqliteCallOptions(timeout: .nanoseconds(max(1_000_000, (deadline - self.now).nanoseconds)))
+        DqliteCallOptions(timeout: deadline.timeout(from: self.now))
     }
 }
 

@@ -29,7 +29,10 @@ public struct DqliteCell: Sendable {
     }
 
     /// The name of the column.
-    public var columnName: String { self.row.columns.names[self.columnIndex] }
+    public var columnName: String { self.exists ? self.row.columns.names[self.columnIndex] : "" }
+
+    /// Whether the row has this column.
+    private var exists: Bool { self.row.indices.contains(self.columnIndex) }
 
     /// The storage class of the value.
     public var dataType: DqliteDataType {
@@ -57,7 +60,8 @@ public struct DqliteCell: Sendable {
     public func decode<Value: DqliteDecodable>(
         _: Value.Type = Value.self, file: String = #fileID, line: Int = #line
     ) throws(DqliteDecodingError) -> Value {
-        try Value.decode(
+        guard self.exists else { throw self.row.columnIsMissing(for: Value.self, file: file, line: line) }
+        return try Value.decode(
             from: DqliteCell(
                 row: self.row, columnIndex: self.columnIndex, content: self.content, file: file, line: line))
     }
@@ -81,7 +85,16 @@ public final class DqliteColumns: Sendable {
     /// The names of the columns, in order. They need not be unique.
     public let names: [String]
 
-    package init(names: [String]) { self.names = names }
+    /// The type of each column as its table declares it, such as `VARCHAR(20)`, or an empty string if it has none, such
+    /// as an expression.
+    ///
+    /// The value is `nil` unless the call has set ``DqliteCallOptions/includesDeclaredTypes``. It is also `nil` with
+    /// the dqlite encoding, and if the node is too old.
+    public let declaredTypes: [String]?
+
+    package init(names: [String], declaredTypes: [String]? = nil) {
+        (self.names, self.declaredTypes) = (names, declaredTypes)
+    }
 
     /// The number of columns.
     public var count: Int { self.names.count }

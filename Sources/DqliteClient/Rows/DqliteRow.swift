@@ -71,8 +71,12 @@ extension DqliteRow: RandomAccessCollection {
     public var endIndex: Int { self.memory.columnCount }
 
     /// The cell in the column with the given index. Finding it takes linear time, because cells have different sizes.
+    ///
+    /// If there is no such column, the cell contains NULL, and decoding it throws.
     public subscript(position: Int) -> DqliteCell {
-        precondition(position >= 0 && position < self.endIndex, "the row has \(self.endIndex) columns")
+        guard self.indices.contains(position) else {
+            return DqliteCell(row: self, columnIndex: position, content: .null, file: #fileID, line: #line)
+        }
         var walker = RowWalker(self)
         for _ in 0..<position { _ = walker.next() }
         return walker.next()

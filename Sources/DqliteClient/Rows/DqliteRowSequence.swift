@@ -6,9 +6,9 @@
 /// You can iterate over the sequence only once. If you leave the loop early, or the task is canceled, the client asks
 /// the node to stop the query.
 ///
-/// > Note: A session runs its next request only after the whole result has arrived. A transaction therefore keeps up to
-/// 64 MiB of unread rows in memory when you run its next statement. On a connection without a transaction, use another
-/// session, or ``collect()`` the rows first.
+/// > Note: A session runs its next request only after the whole result has arrived. A transaction therefore receives
+/// the unread rows when you run its next statement, and moves all but 8 MiB of them to a temporary file. On a
+/// connection without a transaction, use another session, or ``collect()`` the rows first.
 public struct DqliteRowSequence: AsyncSequence, Sendable {
     public typealias Element = DqliteRow
     public typealias Failure = DqliteError

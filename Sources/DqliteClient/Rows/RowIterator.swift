@@ -48,9 +48,9 @@ final class RowIterator {
     /// The statement that returned the rows.
     var origin: RowOrigin?
 
-    init(stream: ResponseStream, encoding: WireEncoding, window: Int) {
+    init(stream: ResponseStream, encoding: WireEncoding, window: Int, wantsDeclaredTypes: Bool = false) {
         self.stream = stream
-        self.reader = RowReader(encoding: encoding)
+        self.reader = RowReader(encoding: encoding, wantsDeclaredTypes: wantsDeclaredTypes)
         // Report often enough that the node does not have to pause, but do not wake the event loop for each part.
         self.reportAbove = window / 4
     }

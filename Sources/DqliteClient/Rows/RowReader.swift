@@ -12,8 +12,11 @@ struct RowReader {
     /// The memory of the part, or `nil` before the first part and after the last row.
     private var memory: RowMemory?
     private var offset = 0
+    private let wantsDeclaredTypes: Bool
 
-    init(encoding: WireEncoding) { self.encoding = encoding }
+    init(encoding: WireEncoding, wantsDeclaredTypes: Bool = false) {
+        (self.encoding, self.wantsDeclaredTypes) = (encoding, wantsDeclaredTypes)
+    }
 
     /// Continues with the first row of the next part.
     mutating func begin(_ part: ByteBuffer) throws(WireError) {
@@ -37,11 +40,20 @@ struct RowReader {
             }
             return (names, cursor.offset)
         }
-        let columns = self.columns ?? DqliteColumns(names: names ?? [])
+        let types = try self.declaredTypes(in: part, size: offset, count: names?.count)
+        let columns = self.columns ?? DqliteColumns(names: names ?? [], declaredTypes: types)
         self.columns = columns
         self.part = part
         self.memory = RowMemory(columns: columns, part: part, encoding: encoding)
         self.offset = offset
+    }
+
+    /// Returns the declared types in the first `size` bytes of the first part, or `nil` unless each column has one.
+    private func declaredTypes(in part: ByteBuffer, size: Int, count: Int?) throws(WireError) -> [String]? {
+        guard self.wantsDeclaredTypes, count != nil, self.encoding == .protobuf else { return nil }
+        let types = try part.getSlice(at: part.readerIndex, length: size)?.protobufMessage(RowsResponse.self)
+            .declaredTypes
+        return types?.count == count ? types : nil
     }
 
     /// Returns the next row of this part, or `nil` at its end.

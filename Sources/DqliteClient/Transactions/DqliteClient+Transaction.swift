@@ -30,12 +30,18 @@ extension DqliteClient {
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
+        if let telemetry = self.dialer.telemetry, !options.isMeasured {
+            return try await telemetry.measure(.transaction, sql: nil, in: self.configuration.database, file, line) {
+                try await self.withTransaction(
+                    mode, retry: retry, options: options.measured, file: file, line: line, body)
+            }
+        }
         var attempts: Attempts
         do throws(DqliteError) { attempts = try self.begin(options) } catch { throw error.at(file: file, line: line) }
         while true {
             let session: LeaderConnection.Lease
             do throws(DqliteError) {
-                session = try await self.openSession(&attempts)
+                session = try await self.openSession(&attempts, for: mode == .deferred ? .session : .lockingSession)
             } catch {
                 throw error.at(file: file, line: line)
             }
@@ -43,11 +49,12 @@ extension DqliteClient {
             var state: TransactionState?
             var result: Value?
             var commit = options
-            commit.write = session.connection.makeWrite()
+            (commit.write, commit.beginDeadline) = (session.connection.makeWrite(), attempts.deadline)
             do {
                 let value = try await session.connection.withTransaction(
                     mode, retry: .never, options: commit, file: file, line: line
                 ) { transaction in
+                    session.endWait()
                     state = transaction.state
                     let open = OpenTransaction.current + [OpenTransaction(client: self, state: transaction.state)]
                     let value = try await OpenTransaction.$current.withValue(open) { try await body(transaction) }
@@ -65,13 +72,13 @@ extension DqliteClient {
                 }
                 self.noteLeadership(reason, session.leader)
                 await session.connection.close()
+                session.endTurn()
                 if let result, let write = commit.write, reason.isResolvable, state?.isInDoubt == false {
-                    session.endTurn()
                     if try await self.isCommitted(write, after: reason, options, file, line) { return result }
                     reason = reason.with(outcome: .notCommitted)
                 }
                 guard let pause = attempts.pause(after: reason, hasBegun: state != nil, retry: retry, now: self.now)
-                else { throw reason }
+                else { throw attempts.lastError(reason).at(file: reason.file, line: reason.line) }
                 await self.board.eventLoop.wait(for: pause)
             }
         }
@@ -92,21 +99,23 @@ extension DqliteClient {
 struct OpenTransaction: Sendable {
     @TaskLocal static var current: [OpenTransaction] = []
 
-    private let client: ObjectIdentifier
+    private let client: DqliteClient
     private let state: TransactionState
     /// The task that runs the closure. Tasks that it starts inherit this value.
     private let task = ReaderTask.current
 
     init(client: DqliteClient, state: TransactionState) {
-        self.client = ObjectIdentifier(client)
+        self.client = client
         self.state = state
     }
 
-    /// Throws if the current task runs in the closure of an open transaction of `client`. A call on the client itself
-    /// would wait for the transaction to end, or miss its changes. Other tasks may read.
+    /// Throws if the current task runs in the closure of an open transaction on the database of `client`. A call on the
+    /// client would wait for the transaction to end, or miss its changes. Other tasks may read.
     static func check(_ client: DqliteClient, onlyReads: Bool) throws(DqliteError) {
         let isInside = self.current.contains { open in
-            open.client == ObjectIdentifier(client) && !open.state.hasFinished
+            open.client.board === client.board
+                && open.client.configuration.database.hasSameBytes(as: client.configuration.database)
+                && !open.state.hasFinished
                 && (!onlyReads || open.task == ReaderTask.current)
         }
         guard isInside else { return }

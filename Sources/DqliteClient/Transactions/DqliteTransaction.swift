@@ -16,6 +16,8 @@ public struct DqliteTransaction: DqliteQueryable {
     /// The connection on which the transaction runs.
     public let connection: DqliteConnection
     let state: TransactionState
+    /// Whether the session ends with the outermost transaction, which is this one.
+    var ownsSession = false
 
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
@@ -48,7 +50,7 @@ public struct DqliteTransaction: DqliteQueryable {
         _ = try await self.execute(
             DqliteQuery(unsafeSQL: "SAVEPOINT \(name)"), options: options, file: file, line: line)
         do {
-            let result = try await body(self)
+            let result = try await body(DqliteTransaction(connection: self.connection, state: self.state))
             if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(self.state) }
             _ = try await self.execute(
                 DqliteQuery(unsafeSQL: "RELEASE \(name)"), options: options, file: file, line: line)

@@ -69,7 +69,7 @@ final class TransactionState: Sendable {
         self.state.withLock { $0.results.append(result) }
     }
 
-    /// Receives the rest of all open results into memory, because the next statement cannot run before they end.
+    /// Receives the rest of all open results, because the next statement cannot run before they end.
     func bufferResults() { for result in self.openResults() { result.buffer() } }
 
     /// Stops all open results, so that ROLLBACK need not wait for them.

@@ -8,8 +8,13 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
     private let resumes: ResumeCount
     /// The size in bytes at which a part ends.
     private let partSize: Int
+    /// Whether the result contains the declared types of its columns, which only the protobuf encoding supports.
+    private let hasDeclaredTypes: Bool
 
-    init(_ parts: ResultParts, _ sink: any RowSink, _ resumes: ResumeCount, partSize: Int) {
+    init(
+        _ parts: ResultParts, _ sink: any RowSink, _ resumes: ResumeCount, partSize: Int, hasDeclaredTypes: Bool = false
+    ) {
+        self.hasDeclaredTypes = hasDeclaredTypes
         self.parts = parts
         self.sink = sink
         self.resumes = resumes
@@ -54,6 +59,8 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
         let isNameless = columnCount == 0 && Encoder.self == DqliteRowsEncoder.self
         if isNameless { size += Encoder.columnNameSize(byteCount: 0) }
         if hasColumns { size += statement.columnsSize(in: Encoder.self) }
+        let types = self.hasDeclaredTypes && hasColumns ? statement.encodedDeclaredTypes : []
+        size += types.count
         let needed = size + Encoder.finishSize(more: rowSize != nil)
         let resumes = self.resumes.value
         let limit = self.sink.partLimit
@@ -65,13 +72,15 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
         let capacity = self.parts.begun == 0 ? needed : max(needed, min(self.partSize, limit))
         if needed > 0 {
             self.sink.write(atLeast: capacity) { memory in
-                var encoder = Encoder(memory, columnCount: isNameless ? 1 : columnCount)
+                if !types.isEmpty { memory.copyBytes(from: types) }
+                let rest = UnsafeMutableRawBufferPointer(rebasing: memory[types.count...])
+                var encoder = Encoder(rest, columnCount: isNameless ? 1 : columnCount)
                 if hasColumns {
                     statement.encodeColumns(with: &encoder)
                     if isNameless { encoder.columnName(UnsafeRawBufferPointer(start: nil, count: 0)) }
                 }
                 if rowSize == nil { encoder.finish(more: false) } else { statement.encodeRow(with: &encoder) }
-                return encoder.count
+                return types.count + encoder.count
             }
         }
         self.parts.limit = limit

@@ -271,7 +271,9 @@ extension EngineSession {
 
     /// Fails an operation that has not begun.
     private func fail(_ operation: Execution, _ reason: StopReason) {
-        operation.sink.failure(EngineError(reason))
+        var error = EngineError(reason)
+        error.awaitedWriteLock = self.runner.isLockedOut(operation)
+        operation.sink.failure(error)
         // Pass `nil`, because the failure does not affect an open transaction.
         if let slice = self.delivered(isInTransaction: nil) { self.putBack(slice) }
     }

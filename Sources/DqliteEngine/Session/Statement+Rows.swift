@@ -1,5 +1,6 @@
 internal import CSQLite
 internal import DqliteProtocol
+internal import DqliteWire
 
 /// Encodes rows directly from SQLite's memory.
 extension Statement {
@@ -20,6 +21,15 @@ extension Statement {
     func encodeColumns(with encoder: inout some RowsEncoder) {
         encoder.beginColumns()
         for column in 0..<self.columnCount { encoder.columnName(self.columnName(column)) }
+    }
+
+    /// The field `declared_types` of a Rows response.
+    var encodedDeclaredTypes: [UInt8] {
+        var rows = RowsResponse()
+        rows.declaredTypes = (0..<Int32(self.columnCount)).map { column in
+            sqlite3_column_decltype(self.handle, column).map { String(cString: $0) } ?? ""
+        }
+        return rows.protobufBytes()
     }
 
     /// Returns the size in bytes of the current row in the encoding of `Encoder`.

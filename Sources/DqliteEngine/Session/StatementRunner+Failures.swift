@@ -1,5 +1,6 @@
 internal import CSQLite
 internal import DqliteProtocol
+internal import Synchronization
 
 extension StatementRunner {
     /// Returns the error for a SQLite result code. Call this before doing anything else on the connection.
@@ -72,7 +73,7 @@ extension StatementRunner {
         var error = EngineError(reason)
         guard let execution = self.execution else { return error }
         if execution.effects.hasCommitted { error.outcome = .committed }
-        if case .awaitsWriteLock = execution.stage { error.awaitedWriteLock = true }
+        error.awaitedWriteLock = self.isLockedOut(execution)
         let isInAutocommit = self.connection?.isInAutocommit ?? true
         guard execution.run.hasEnded, let ended = execution.run.statement else {
             if execution.wasInTransaction, isInAutocommit { error.message += "; the transaction was rolled back" }
@@ -88,6 +89,19 @@ extension StatementRunner {
             error.message += "; the statement had finished, and its changes are part of the transaction"
         }
         return error
+    }
+
+    /// Returns `true` if an operation waits for the write lock, or is a write that would have to do so next.
+    func isLockedOut(_ execution: Execution) -> Bool {
+        switch execution.stage {
+        case .awaitsWriteLock: return true
+        case .ready, .rows, .committing, .replay: return false
+        case .begin, .compile, .writeLock:
+            guard execution.kind == .exec || execution.kind == .execSQL || execution.context.write != nil else {
+                return false
+            }
+            return self.database.state.withLock { $0.queue.holder.map { $0.owner != self.number } ?? false }
+        }
     }
 
     static var snapshotIsStale: EngineError {

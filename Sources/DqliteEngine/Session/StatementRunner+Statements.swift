@@ -353,7 +353,9 @@ extension StatementRunner {
             let output = EncodedRows<DqliteRowsEncoder>(parts, receiver, self.resumes, partSize: partSize)
             return self.passRows(of: statement, to: output)
         case .protobuf:
-            let output = EncodedRows<ProtobufRowsEncoder>(parts, receiver, self.resumes, partSize: partSize)
+            let output = EncodedRows<ProtobufRowsEncoder>(
+                parts, receiver, self.resumes, partSize: partSize,
+                hasDeclaredTypes: self.running.context.wantsDeclaredTypes)
             return self.passRows(of: statement, to: output)
         }
     }

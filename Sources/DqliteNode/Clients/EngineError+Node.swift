@@ -19,6 +19,7 @@ extension EngineError {
     static var tooManyRequestBytes: EngineError {
         .busy("the requests on this node use too much memory; try again later")
     }
+    static var tooManyConnections: EngineError { .busy("the node has reached its limit for connections from clients") }
     static var notLeader: EngineError { .rejected(FailureCode.notLeader, "not leader") }
     static var leadershipLost: EngineError {
         EngineError(

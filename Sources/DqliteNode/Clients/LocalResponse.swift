@@ -1,6 +1,7 @@
 import DqliteEngine
 import DqliteProtocol
 import DqliteRaft
+import NIOPosix
 
 /// The response to a request that needs no database, in either encoding.
 enum LocalResponse {
@@ -33,6 +34,7 @@ extension NodeState {
                 return .now(EngineError.malformed("unrecognized cluster format \(cluster.format)").response)
             }
             if cluster.reportsCopy { return self.report(for: cluster) }
+            if cluster.listsDatabases { return self.listDatabases() }
             guard cluster.raiseVersion else { return .now(.servers(self.servers)) }
             return .later { respond in
                 self.raiseVersion { result in
@@ -97,6 +99,24 @@ extension NodeState {
                 var servers = self.servers
                 servers.copies = (try? result.get()).map { [$0] } ?? []
                 respond(result.map { _ in .servers(servers) }.response)
+            }
+        }
+    }
+
+    private func listDatabases() -> LocalResponse {
+        .later { respond in
+            self.cluster.confirmFreshness(within: .zero) { result in
+                // This may be a thread of Raft, which must not wait for an engine that is opening a file.
+                NIOThreadPool.singleton.submit { _ in
+                    var servers = self.servers
+                    do throws(EngineError) {
+                        try result.get()
+                        (servers.listsDatabases, servers.databases) = (true, try self.storage.databaseNames())
+                        respond(.servers(servers))
+                    } catch {
+                        respond(error.response)
+                    }
+                }
             }
         }
     }

@@ -10,6 +10,7 @@ protocol Storage: Sendable {
     /// Copies a database for a dump.
     func copy(database: String, completion: @escaping @Sendable (Result<any DumpSource, EngineError>) -> Void)
     func delete(database: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
+    func databaseNames() throws(EngineError) -> [String]
 }
 
 /// A session of the engine. See ``EngineSession``.
@@ -80,6 +81,11 @@ struct EngineStorage: Storage {
     func delete(database: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
         guard let engine = self.slot.engine else { return completion(.failure(.isReceiving)) }
         engine.deleteDatabase(database, completion: completion)
+    }
+
+    func databaseNames() throws(EngineError) -> [String] {
+        guard let engine = self.slot.engine else { throw .isReceiving }
+        return try engine.databaseNames()
     }
 }
 

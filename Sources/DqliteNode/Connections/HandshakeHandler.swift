@@ -1,4 +1,6 @@
+import DqliteEngine
 import DqliteFraming
+import DqliteProtocol
 import Logging
 import NIOCore
 import NIOPosix
@@ -70,16 +72,19 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        var bytes = self.unwrapInboundIn(data)
-        self.received.writeBuffer(&bytes)
-        guard self.timeout != nil, let word = self.received.readInteger(endianness: .little, as: UInt64.self) else {
-            return
-        }
+        guard self.timeout != nil else { return }
+        self.received.writeImmutableBuffer(self.unwrapInboundIn(data))
+        guard let word = self.received.readInteger(endianness: .little, as: UInt64.self) else { return }
         self.timeout?.cancel()
         self.timeout = nil
         if word == Preface.raft, let peers = self.movedPeers, self.movePeer(context, to: peers) { return }
         guard self.connections.identify(context.channel, as: word == Preface.raft ? .peer : .client) else {
-            return context.close(promise: nil)
+            // Only this encoding has a response that belongs to no request.
+            guard word == Preface.protobuf else { return context.close(promise: nil) }
+            var failure = ByteBuffer()
+            failure.writeEnvelope(Response(body: EngineError.tooManyConnections.response))
+            context.write(NIOAny(failure), promise: nil)
+            return context.closeAfterWrites()
         }
         guard let handler = self.makeHandler(word) else {
             self.logger.debug("Connection closed: unknown protocol", metadata: ["word": "\(word)"])

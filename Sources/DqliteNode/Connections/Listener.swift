@@ -42,8 +42,12 @@ final class Listener: Sendable {
                     channel.eventLoop.makeCompletedFuture { try self.initialize(channel) }
                 }
             // Detect unreachable clients early, because they may hold a write lock.
-            return try await ConnectionLoss.keepAlive.reduce(bootstrap) { $0.childChannelOption($1.0, value: $1.1) }
-                .bind(to: address)
+            let configured = ConnectionLoss.keepAlive.reduce(bootstrap) { $0.childChannelOption($1.0, value: $1.1) }
+            let bound =
+                try self.configuration.listeningSocket.map { configured.withBoundSocket(try Self.duplicate($0)) }
+                ?? configured.bind(to: address)
+            return
+                try await bound
                 .flatMapThrowing { [connections] channel in
                     // Only handlers behind NIO's own handler receive its errors.
                     try channel.pipeline.syncOperations.addHandler(AcceptErrorHandler(connections: connections))
@@ -53,6 +57,35 @@ final class Listener: Sendable {
         } catch {
             throw DqliteNodeError(.address, "cannot listen on \(self.configuration.address): \(Self.reason(error))")
         }
+    }
+
+    private static func duplicate(_ socket: CInt) throws -> CInt {
+        let duplicate = fcntl(socket, F_DUPFD_CLOEXEC, 0)
+        guard duplicate >= 0 else { throw IOError(errnoCode: errno, reason: "fcntl") }
+        return duplicate
+    }
+
+    /// Returns the address of a socket that the program has bound.
+    ///
+    /// - Parameter expectedPort: The port in the configuration, or zero for any.
+    static func address(of socket: CInt, expectedPort: Int) throws(DqliteNodeError) -> SocketAddress {
+        var (storage, size) = (sockaddr_storage(), socklen_t(MemoryLayout<sockaddr_storage>.size))
+        let address = withUnsafeMutableBytes(of: &storage) { bytes -> SocketAddress? in
+            let common = bytes.assumingMemoryBound(to: sockaddr.self)
+            guard getsockname(socket, common.baseAddress, &size) == 0 else { return nil }
+            return switch CInt(common[0].sa_family) {
+            case AF_INET: SocketAddress(bytes.load(as: sockaddr_in.self))
+            case AF_INET6: SocketAddress(bytes.load(as: sockaddr_in6.self))
+            default: nil
+            }
+        }
+        guard let address, let port = address.port, port != 0 else {
+            throw DqliteNodeError(.address, "listeningSocket is \(socket), which is not a bound TCP socket")
+        }
+        guard expectedPort == 0 || expectedPort == port else {
+            throw DqliteNodeError(.address, "listeningSocket has port \(port), but address has port \(expectedPort)")
+        }
+        return address
     }
 
     private static func reason(_ error: any Error) -> String {

@@ -53,8 +53,24 @@ extension DqliteNode {
     ///
     /// - Throws: ``DqliteNodeError/Code/stopped`` if the node is not running.
     public func leadershipChanges() throws(DqliteNodeError) -> AsyncStream<Leadership> {
-        try self.running().watchers.watch()
+        try self.running().watchers.leadership.watch()
     }
+
+    /// The part that a node plays in its cluster at the moment.
+    public enum State: Hashable, Sendable {
+        /// The node has not started, has stopped, or is replacing its damaged data.
+        case unavailable
+        /// The node follows a leader, or waits for one.
+        case follower
+        /// The node asks the others for their votes.
+        case candidate
+        /// The node has won an election. It serves clients shortly afterwards; see ``Leadership/isServing``.
+        case leader
+    }
+
+    /// Returns a stream of the node's current state and every later one. You can call this before ``run()``. A slow
+    /// reader gets the newest 16 states. The stream ends when the node stops.
+    public func stateChanges() -> AsyncStream<State> { self.watchers.state.watch() }
 
     /// Transfers leadership from this node to another voter. Running writes are committed first. Open transactions
     /// are rolled back unless they end within a quarter of the election timeout.

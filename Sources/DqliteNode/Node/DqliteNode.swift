@@ -35,7 +35,7 @@ public final class DqliteNode: Service {
     /// The addresses of the members, as the node knew them before it found damage.
     let formerMembers = Mutex<[String]>([])
     /// Outlives the member, which a repair replaces.
-    private let watchers = LeadershipWatchers()
+    let watchers = LeadershipWatchers()
 
     /// Creates a node without starting it.
     ///
@@ -69,6 +69,7 @@ public final class DqliteNode: Service {
         guard !self.wasRun.exchange(true, ordering: .relaxed) else {
             throw DqliteNodeError(.stopped, "the node has already run; create another one")
         }
+        defer { self.watchers.finish() }
         do {
             try await self.serve()
             self.readiness.fail(DqliteNodeError(.stopped, "the node has stopped"))
@@ -91,7 +92,6 @@ public final class DqliteNode: Service {
         }
         var place = Place(address: try await self.resolvedAddress())
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
-        defer { self.watchers.finish() }
         // After damage, the node starts again with an empty directory.
         while true {
             let directory = try await Self.blocking { try DataDirectory(path: self.configuration.dataDirectory) }
@@ -205,7 +205,7 @@ public final class DqliteNode: Service {
                 // If this node is the only voter, wait until it is the leader, which takes almost no time. In a larger
                 // cluster, the node is ready without a leader.
                 if member.isAlone {
-                    for await leadership in member.watchers.watch() where leadership.isServing { break }
+                    for await leadership in member.watchers.leadership.watch() where leadership.isServing { break }
                 }
                 if Task.isCancelled { return }
                 self.logger.info(
@@ -321,7 +321,8 @@ public final class DqliteNode: Service {
     private func resolvedAddress() async throws -> SocketAddress {
         let address = self.configuration.address
         let (host, port) = try address.tcpEndpoint("address", ports: 0...65535)
-        let resolved = try await Self.blocking {
+        let resolved = try await Self.blocking { [socket = self.configuration.listeningSocket] in
+            if let socket { return try Listener.address(of: socket, expectedPort: port) }
             do {
                 return try SocketAddress.makeAddressResolvingHost(host, port: port)
             } catch {
@@ -329,15 +330,18 @@ public final class DqliteNode: Service {
             }
         }
         guard resolved.isLoopback else {
+            let shown =
+                self.configuration.listeningSocket == nil
+                ? address : .hostname(resolved.ipAddress ?? host, port: resolved.port ?? port)
             guard self.configuration.allowsInsecureAddress else {
                 throw DqliteNodeError(
                     .address,
-                    "\(address) can be reached from other machines, but TLS is not supported yet; "
+                    "\(shown) can be reached from other machines, but TLS is not supported yet; "
                         + "use a loopback address, or set \(self.configuration.name(of: .insecure))")
             }
             self.logger.warning(
                 "Listening without TLS; everyone who can reach the port has full access",
-                metadata: ["server.address": "\(address)"])
+                metadata: ["server.address": "\(shown)"])
             return resolved
         }
         return resolved

@@ -15,6 +15,13 @@ public struct DqliteNodeConfiguration: Sendable {
     /// The address on which the node listens. Port 0 selects a free port. If other machines can reach the address, also
     /// set ``allowsInsecureAddress``.
     public var address: DqliteAddress
+    /// The descriptor of a TCP socket that is already bound, such as one from systemd. The default, `nil`, makes the
+    /// node bind its own.
+    ///
+    /// ``address`` must have the port of the socket or port 0, and still provides the host by which others know the
+    /// node. The node uses a duplicate of the descriptor, so keep yours open while the node runs, and close it
+    /// afterwards.
+    public var listeningSocket: CInt?
     /// The address at which clients and other nodes reach this node. The default, `nil`, is the host of ``address``
     /// with the port that was bound.
     public var advertisedAddress: DqliteAddress?

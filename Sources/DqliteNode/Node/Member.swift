@@ -181,7 +181,7 @@ final class Member: Sendable {
         self.transport.stop()
         self.engines.engine = nil
         self.log.close()
-        self.watchers.changed(serving: false)
+        self.watchers.stopped()
     }
 }
 

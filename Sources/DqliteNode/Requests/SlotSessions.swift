@@ -1,4 +1,5 @@
 package import DqliteEngine
+import DqliteMembership
 package import DqliteProtocol
 
 /// Receives the responses of one session.
@@ -26,7 +27,9 @@ package struct SlotSessions<Sink: SessionSink>: Sendable {
         for envelope: RequestEnvelope, in slot: Slot, make: (ClientSession, Slot) -> Sink
     ) throws(EngineError) -> Sink {
         let name = envelope.header.database.isEmpty ? self.database : envelope.header.database
-        if let sink = self.sinks[slot], envelope.sessionID != 0 || sink.session.database == name { return sink }
+        if let sink = self.sinks[slot], envelope.sessionID != 0 || sink.session.database.hasSameBytes(as: name ?? "") {
+            return sink
+        }
         let sink = make(try self.openSession(name, envelope), slot)
         self.sinks.updateValue(sink, forKey: slot)?.session.close()
         return sink

@@ -212,6 +212,31 @@ import Testing
             })
     }
 
+    /// The fake nodes, like older ones, do not know requests that name their database.
+    @Test(arguments: [WireEncoding.dqlite, .protobuf])
+    func otherDatabasesOfAnOlderNodeUseSessions(_ encoding: WireEncoding) async throws {
+        let sessions = Mutex<[UInt64]>([])
+        try await FakeCluster.with(
+            encoding,
+            respond: { _, _, exchange in
+                sessions.withLock { $0.append(exchange.request.sessionID) }
+                try exchange.respond(done)
+            },
+            { cluster in
+                try await cluster.client(seeds: [0]) { client in
+                    for number in 0..<40 {
+                        for _ in 0..<2 { try await client.sharingConnections(with: "t\(number)").execute("X") }
+                    }
+                    // Only the idle sessions stay open, and session 0.
+                    await cluster.simulation.wait { cluster.connections.flatMap(\.sessions).count <= 17 }
+                    #expect(cluster.connections.count == 1 || encoding == .dqlite)
+                }
+            })
+        let used = sessions.withLock { $0 }
+        #expect(used.count == 80)
+        if encoding == .protobuf { #expect(Set(used).subtracting([0]).count == 40) }
+    }
+
     @Test func callFailsIfLeaderCannotOpenDatabase() async throws {
         try await FakeNode.with(
             .protobuf, respondsToOpen: false,
@@ -274,16 +299,16 @@ import Testing
 
     @Test func callsFailIfConfigurationIsInvalid() async throws {
         let address = DqliteAddress.hostname("a")
-        #expect(DqliteClientConfiguration(seeds: [], database: "t").problem != nil)
+        #expect(DqliteClientConfiguration(seeds: [], database: "t").problem(hasStore: false) != nil)
         let changes: [(inout DqliteClientConfiguration) -> Void] = [
             { $0.callTimeout = .zero }, { $0.retry.maximumBackoff = .zero }, { $0.retry.backoffMultiplier = .nan },
             { $0.connection.resultWindow = 1 }, { $0.maximumIdleConnections = -1 },
         ]
         for change in changes {
             var configuration = DqliteClientConfiguration(seeds: [address], database: "t")
-            #expect(configuration.problem == nil)
+            #expect(configuration.problem(hasStore: false) == nil)
             change(&configuration)
-            #expect(configuration.problem != nil)
+            #expect(configuration.problem(hasStore: false) != nil)
             let client = DqliteClient(configuration: configuration, logger: Logger(label: "test"))
             let error = await #expect(throws: DqliteError.self) { try await client.execute("X") }
             #expect(error?.code == .invalidConfiguration)

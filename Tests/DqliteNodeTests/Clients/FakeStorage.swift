@@ -31,6 +31,8 @@ final class FakeStorage: Storage {
         completion(self.dump.withLock { $0 }.map { $0 })
     }
 
+    func databaseNames() -> [String] { [] }
+
     func delete(database: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
         self.deleted.withLock { $0.append(database) }
         completion(.success(()))

@@ -113,7 +113,7 @@ struct LocalTransportTests {
                 for _ in 0..<4 {
                     group.addTask {
                         let rows = try? await reader.query(
-                            "SELECT 1", at: address, options: .defaults, file: #fileID, line: #line)
+                            "SELECT 1", in: "test", at: address, options: .defaults, file: #fileID, line: #line)
                         #expect(rows == nil, "the node ends all sessions")
                     }
                 }

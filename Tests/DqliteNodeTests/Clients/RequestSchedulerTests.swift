@@ -44,6 +44,27 @@ struct RequestSchedulerTests {
         #expect(machine.received(try self.envelope(4), now: self.start).slot == .stateless(0))
     }
 
+    @Test func databasesHaveTheirOwnTurnsAndKeepTheirSlots() throws {
+        var limits = DqliteNodeConfiguration.Limits()
+        limits.statelessRequestsPerConnection = 1
+        var machine = Machine(limits: limits)
+        func receive(_ id: UInt64, for database: Int, session: UInt64 = 0) throws -> Machine.Admission {
+            var envelope = try self.envelope(id, session: session)
+            envelope.header.database = "\(database)"
+            return machine.received(envelope, now: self.start)
+        }
+        #expect(try receive(1, for: 0).slot == .stateless(0))
+        #expect(try receive(2, for: 0).waits)
+        for database in 1..<StatelessSlots.retained {
+            #expect(try receive(3, for: database).slot == .stateless(database))
+            #expect(machine.finished(.stateless(database), keepsSession: true) == nil)
+        }
+        #expect(try receive(3, for: 1).slot == .stateless(1))
+        // The free slot that was used least recently changes its database.
+        #expect(try receive(4, for: 1000).slot == .stateless(2))
+        #expect(try receive(5, for: 1, session: 1).refusal == FailureCode.error)
+    }
+
     @Test func localRequestsDoNotWait() throws {
         var limits = DqliteNodeConfiguration.Limits()
         limits.statelessRequestsPerConnection = 1

@@ -1,0 +1,98 @@
+import NIOCore
+
+/// Other databases of the same cluster, such as one for each tenant.
+extension DqliteClient {
+    /// Returns a client for another database, after applying the migrations that the database lacks.
+    ///
+    /// ```swift
+    /// let tenant = try await client.database(named: "tenant-\(id)", migrations: Migrations.all)
+    /// ```
+    /// The new client shares the connections of this one, and works as long as this one runs. You need neither run nor
+    /// close it. If there is nothing to apply, the call takes up to four reads.
+    ///
+    /// - Parameters:
+    ///   - name: The name of the database, which is also that of its file. The first committed write creates it.
+    ///   - migrations: The migrations, for example `Migrations.all`.
+    /// - Throws: ``DqliteError`` if the name is invalid, no leader is found within the timeout of a call, or a
+    ///   migration fails.
+    public func database(
+        named name: String, migrations: DqliteMigrations = DqliteMigrations([]), file: String = #fileID,
+        line: Int = #line
+    ) async throws(DqliteError) -> DqliteClient {
+        try Self.checkIsPlain(name, file, line)
+        let client = self.sharingConnections(with: name)
+        // Migrations may take minutes, so find out first whether there is a leader.
+        _ = try await client.value("SELECT 1", as: Int.self, file: file, line: line)
+        if !migrations.migrations.isEmpty { try await client.migrate(migrations, file: file, line: line) }
+        return client
+    }
+
+    /// Returns the names of the cluster's databases in order, except for empty and deleted ones. This requires the
+    /// protobuf encoding.
+    public func databaseNames(
+        options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) -> [String] {
+        try await self.askLeader(options, isIdempotent: true, file, line) { connection, options throws(DqliteError) in
+            try await connection.databaseNames(options: options)
+        }
+    }
+
+    /// Deletes a database on all nodes. This requires the protobuf encoding.
+    ///
+    /// Clients that use the database find it empty from then on. The first write creates it again.
+    public func deleteDatabase(
+        named name: String, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) {
+        try Self.checkIsPlain(name, file, line)
+        try await self.askLeader(options, isIdempotent: false, file, line) { connection, options throws(DqliteError) in
+            try await connection.deleteDatabase(name, options: options)
+        }
+    }
+
+    /// Returns a client for another database that shares the connections of this one.
+    package func sharingConnections(with database: String) -> DqliteClient {
+        var configuration = self.configuration
+        configuration.database = database
+        return DqliteClient(
+            configuration: configuration, dialer: self.dialer, store: self.store, logger: self.logger, sharing: self)
+    }
+
+    /// Throws an error for a URI. The name of a tenant often comes from a user, and a URI could name any database.
+    private static func checkIsPlain(_ name: String, _ file: String, _ line: Int) throws(DqliteError) {
+        guard name.utf8.starts(with: "file:".utf8) else { return }
+        throw DqliteError(
+            .invalidConfiguration, message: "the name of a database must not begin with \"file:\"", file: file,
+            line: line)
+    }
+
+    /// Sends a request that is not a statement, and repeats it after a change of the leader if that is safe.
+    private func askLeader<Value>(
+        _ options: DqliteCallOptions, isIdempotent: Bool, _ file: String, _ line: Int,
+        _ send: (DqliteConnection, DqliteCallOptions) async throws(DqliteError) -> Value
+    ) async throws(DqliteError) -> Value {
+        do throws(DqliteError) {
+            var attempts = try self.begin(options, onlyReads: isIdempotent)
+            let database = self.mainDatabase ?? self.configuration.database
+            while true {
+                let leader = try await self.board.leader(until: attempts.deadline)
+                var isSent = false
+                do throws(DqliteError) {
+                    let lease = try await leader.lease(for: .read, in: database, until: attempts.deadline)
+                    defer { lease.endTurn() }
+                    isSent = true
+                    return try await send(lease.connection, .init(timeout: attempts.deadline.timeout(from: self.now)))
+                } catch {
+                    self.note(error, leader)
+                    // Only the node knows what has become of a request that was sent.
+                    let error = isSent && !isIdempotent && error.server == nil ? error.with(outcome: .unknown) : error
+                    guard let pause = attempts.pause(after: error, isIdempotent: isIdempotent, now: self.now) else {
+                        throw error
+                    }
+                    await self.board.eventLoop.wait(for: pause)
+                }
+            }
+        } catch {
+            throw error.at(file: file, line: line)
+        }
+    }
+}

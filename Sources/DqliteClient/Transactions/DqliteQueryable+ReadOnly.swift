@@ -1,0 +1,50 @@
+extension DqliteQueryable {
+    /// Runs `body` in a transaction that cannot write.
+    ///
+    /// All its queries see the database as it was at the first of them. The transaction neither takes the write lock
+    /// nor holds up writers. A statement that would write fails with SQLITE_READONLY.
+    ///
+    /// - Parameters:
+    ///   - retry: When to run `body` again. Connections and transactions ignore this, because they belong to one node.
+    ///   - options: Overrides for the statements that begin and end the transaction.
+    /// - Throws: The error that `body` throws, or ``DqliteError``.
+    @discardableResult
+    public func withReadOnlyTransaction<Value>(
+        retry: DqliteTransactionRetry = .never, options: DqliteCallOptions = .defaults, file: String = #fileID,
+        line: Int = #line, _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
+        try await self.withTransaction(.deferred, retry: retry, options: options, file: file, line: line) {
+            try await $0.withoutWrites(options.measured, file, line, body)
+        }
+    }
+}
+
+extension DqliteTransaction {
+    fileprivate func withoutWrites<Value>(
+        _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
+        var restores = false
+        if !self.ownsSession {
+            restores = try await !self.value(
+                "PRAGMA query_only", as: Bool.self, options: options, file: file, line: line)
+        }
+        let result: Result<Value, any Error>
+        do {
+            _ = try await self.execute("PRAGMA query_only = ON", options: options, file: file, line: line)
+            result = .success(try await body(self))
+        } catch {
+            result = .failure(error)
+        }
+        if restores {
+            self.state.bufferResults()
+            do throws(DqliteError) {
+                _ = try await self.connection.send(
+                    "PRAGMA query_only = OFF", options: options, ignoringCancellation: true, file: file, line: line)
+            } catch {
+                // The session must not stay in use without the right to write.
+                await self.connection.close()
+            }
+        }
+        return try result.get()
+    }
+}

@@ -1,0 +1,18 @@
+internal import DqliteRaft
+internal import Synchronization
+
+extension Engine {
+    /// Returns the names of the databases in order, except for empty and deleted ones.
+    package func databaseNames() throws(EngineError) -> [String] {
+        try self.state.withLock { state throws(EngineError) in
+            try Self.checkOpen(state)
+            return state.keys.filter { key in
+                guard let database = state.databases[key]?.database else {
+                    return state.checkpoints[key]?.needsFile == true
+                }
+                return database.exists
+                    && database.state.withLock { $0.digests.digest(at: LogIndex(.max)) } != DigestHistory.blank
+            }.sorted().map(\.name)
+        }
+    }
+}

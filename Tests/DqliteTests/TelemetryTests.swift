@@ -1,0 +1,46 @@
+import CoreMetrics
+import DqliteTesting
+import InMemoryTracing
+import MetricsTestKit
+import Testing
+import Tracing
+
+@Suite(.timeLimit(.minutes(2)))
+struct TelemetryTests {
+    @Test func callsCreateSpansAndMetricsWithoutValues() async throws {
+        let (tracer, metrics) = (InMemoryTracer(), TestMetrics())
+        let secret = "correct horse"
+        try await withTracer(tracer) {
+            try await withMetricsFactory(metrics) {
+                try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, database in
+                    try await database.execute("CREATE TABLE t (text TEXT UNIQUE)")
+                    tracer.clearFinishedSpans()
+                    try await database.withTransaction { transaction in
+                        try await transaction.execute("INSERT INTO t VALUES (\(secret))")
+                    }
+                    #expect(try await database.value("SELECT text FROM t", as: String.self) == secret)
+                    _ = try? await database.execute("INSERT INTO t VALUES (\(secret))")
+                    // SQLite's message quotes the parameter.
+                    _ = try? await database.query("SELECT '{}' ->> \("$" + secret)")
+                }
+            }
+        }
+        let spans = tracer.finishedSpans
+        try #require(
+            spans.map(\.operationName) == [
+                "dqlite.execute", "dqlite.transaction", "dqlite.query", "dqlite.execute", "dqlite.query",
+            ])
+        #expect(spans[0].parentSpanID == spans[1].spanID && spans[1].parentSpanID == nil)
+        #expect(spans[0].attributes.get("db.query.text") == .string("INSERT INTO t VALUES (?)"))
+        #expect(spans[0].attributes.get("db.namespace") == .string("test"))
+        #expect(spans.map { $0.status?.code } == [nil, nil, nil, .error, .error])
+        #expect(spans[3].attributes.get("error.type") == .string("SQLITE_CONSTRAINT_UNIQUE"))
+        #expect(!String(reflecting: spans).contains(secret))
+
+        #expect(try metrics.expectCounter("dqlite_client_calls", [("operation", "execute")]).totalValue == 3)
+        #expect(
+            try metrics.expectTimer("dqlite_client_call_duration", [("operation", "transaction")]).values.count == 1)
+        let failed = [("operation", "execute"), ("error", "SQLITE_CONSTRAINT_UNIQUE")]
+        #expect(try metrics.expectCounter("dqlite_client_calls_failed", failed).totalValue == 1)
+    }
+}
