@@ -52,12 +52,14 @@ static void set_current(rp_checksums *checksums, uint32_t pgno, uint32_t checksu
 void rp_checksums_set_stored(rp_checksums *checksums, uint32_t pgno, uint32_t checksum) {
     pthread_mutex_lock(&checksums->mutex);
     checksums->stored[pgno - 1] = checksum;
+    checksums->generation++;
     pthread_mutex_unlock(&checksums->mutex);
 }
 
 void rp_checksums_set_stored_pages(rp_checksums *checksums, uint32_t nPage) {
     pthread_mutex_lock(&checksums->mutex);
     checksums->stored_pages = nPage;
+    checksums->generation++;
     pthread_mutex_unlock(&checksums->mutex);
 }
 
@@ -179,6 +181,27 @@ void rp_checksums_close(rp_checksums *checksums) {
 }
 
 // MARK: Reading
+
+uint64_t rp_checksums_generation(rp_checksums *checksums) {
+    pthread_mutex_lock(&checksums->mutex);
+    uint64_t generation = checksums->generation;
+    pthread_mutex_unlock(&checksums->mutex);
+    return generation;
+}
+
+// Returns `true` if a page that was read after rp_checksums_generation returned `generation` is intact, and is still
+// the page in the file.
+//
+// A backfill sets the checksum to CHANGING before it writes a page, and lowers `stored_pages` before it truncates the
+// file. If the generation is the same, the page has had its present checksum since before the read. No page has the
+// checksum CHANGING, so a match proves that no backfill has written the page since then.
+bool rp_is_current(rp_checksums *checksums, uint64_t generation, uint32_t pgno, const void *page) {
+    pthread_mutex_lock(&checksums->mutex);
+    bool is_known = generation == checksums->generation && pgno <= checksums->stored_pages;
+    uint32_t expected = is_known && pgno <= checksums->capacity ? checksums->stored[pgno - 1] : CHANGING;
+    pthread_mutex_unlock(&checksums->mutex);
+    return pgno != LOCK_BYTE_PAGE && rp_page_checksum(page, pgno) == expected;
+}
 
 // Returns SQLITE_IOERR_READ if the page is missing although the file is not damaged, because no snapshot needs it.
 static int read_page(rp_database *database, uint32_t pgno, uint8_t *page, bool may_block) {

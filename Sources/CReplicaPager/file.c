@@ -228,6 +228,15 @@ int rp_file_read(rp_file *file, void *bytes, int count, int64_t offset, bool may
     return SQLITE_OK;
 }
 
+uint32_t rp_file_read_pages(rp_file *file, void *bytes, uint32_t first, uint32_t count, bool may_block) {
+    int fd = atomic_load_explicit(&file->fd, memory_order_acquire);
+    if (fd < 0) return 0;
+    size_t size = (size_t)count * RP_PAGE_SIZE;
+    off_t offset = (off_t)(first - 1) * RP_PAGE_SIZE;
+    ssize_t got = may_block ? pread(fd, bytes, size, offset) : read_without_waiting(file, fd, bytes, size, offset);
+    return got < 0 ? 0 : (uint32_t)(got / RP_PAGE_SIZE);
+}
+
 int rp_file_size(rp_file *file, int64_t *size) {
     int fd = atomic_load_explicit(&file->fd, memory_order_acquire);
     *size = RP_PAGE_SIZE;

@@ -196,10 +196,27 @@ void rp_file_close(rp_file *file);
 static inline bool rp_file_exists(rp_file *file) { return atomic_load_explicit(&file->fd, memory_order_acquire) >= 0; }
 int rp_file_create(rp_file *file); // creates the file if it is missing, and syncs the directory
 int rp_file_read(rp_file *file, void *bytes, int count, int64_t offset, bool may_block);
+// Reads up to `count` pages with one system call, and returns the number of whole pages. After an error, that is 0.
+uint32_t rp_file_read_pages(rp_file *file, void *bytes, uint32_t first, uint32_t count, bool may_block);
 int rp_file_size(rp_file *file, int64_t *size);
 int rp_file_write_page(rp_file *file, uint32_t pgno, const void *bytes);
 int rp_file_truncate(rp_file *file, uint32_t nPage);
 int rp_file_sync(rp_file *file);
+
+// MARK: read_ahead.c
+
+// The pages that a connection has read from the file before SQLite asked for them. They are not yet verified.
+typedef struct rp_read_ahead {
+    uint8_t *pages; // NULL, or at most 64 KiB
+    uint32_t first, count;
+    uint64_t generation; // of the checksums, before the pages were read
+    uint32_t previous;   // the page that SQLite last asked for
+    uint32_t run;        // the number of pages up to that one that it asked for in order
+} rp_read_ahead;
+
+// Copies a verified page to `bytes`, or returns `false` if the caller must read it.
+bool rp_read_ahead_take(rp_read_ahead *ahead, rp_database *database, uint32_t pgno, void *bytes, bool may_block);
+void rp_read_ahead_end(rp_read_ahead *ahead); // frees the pages
 
 // MARK: main_file.c, wal_file.c, vfs.c
 
@@ -214,6 +231,7 @@ struct rp_main_file {
     uint32_t reads_left; // pages that statements may still read while `may_block` is false
     bool would_block;
     uint8_t version[16]; // bytes 24 to 39 of page 1, as this connection last read them
+    rp_read_ahead ahead;
     pthread_mutex_t reading; // held while reading a frame's page; rp_view_shed locks it to free pages
     rp_main_file *next;
 };
@@ -308,6 +326,7 @@ typedef struct rp_checksums {
     pthread_mutex_t mutex;
     uint32_t *stored;
     uint32_t stored_pages, capacity;
+    uint64_t generation; // counts the changes of `stored` and `stored_pages`
 
     // The pages of the committed view, guarded by the apply mutex.
     uint32_t *current;
@@ -330,6 +349,8 @@ int rp_checksums_reserve(rp_checksums *checksums, uint32_t pgno);
 void rp_checksums_apply(rp_database *database, rp_commit entry, uint32_t first_frame); // reserve its pages first
 void rp_checksums_set_stored(rp_checksums *checksums, uint32_t pgno, uint32_t checksum);
 void rp_checksums_set_stored_pages(rp_checksums *checksums, uint32_t nPage);
+uint64_t rp_checksums_generation(rp_checksums *checksums);
+bool rp_is_current(rp_checksums *checksums, uint64_t generation, uint32_t pgno, const void *page);
 int rp_read_verified(rp_database *database, void *bytes, int count, int64_t offset, bool may_block); // within a page
 // `changed` has the numbers of the pages that were written since the last call in its upper halves, in ascending order.
 void rp_checksum_file_write(rp_checksums *checksums, rp_commit state, const uint64_t *changed, uint32_t count);

@@ -21,6 +21,7 @@ static int main_close(sqlite3_file *base) {
     }
     pthread_mutex_unlock(&view->index.mutex);
     pthread_mutex_destroy(&file->reading);
+    rp_read_ahead_end(&file->ahead);
     rp_view_release(view);
     atomic_fetch_sub(&database->connections, 1); // must be the last use of the database; see rp_close
     return SQLITE_OK;
@@ -29,11 +30,16 @@ static int main_close(sqlite3_file *base) {
 int rp_main_file_read(rp_main_file *file, void *bytes, int count, int64_t offset) {
     // On an overlay, first try to read without waiting, so that a wait is reported. If the connection may block, the
     // read then waits instead of failing, because a failed write would roll back the client's transaction.
-    bool reports_waits = file->view->kind == RP_OVERLAY;
-    int rc = rp_read_verified(file->view->database, bytes, count, offset, file->may_block && !reports_waits);
+    rp_database *database = file->view->database;
+    bool waits = file->may_block && file->view->kind != RP_OVERLAY;
+    if (count == RP_PAGE_SIZE && offset % RP_PAGE_SIZE == 0) {
+        uint32_t pgno = (uint32_t)(offset / RP_PAGE_SIZE) + 1;
+        if (rp_read_ahead_take(&file->ahead, database, pgno, bytes, waits)) return SQLITE_OK;
+    }
+    int rc = rp_read_verified(database, bytes, count, offset, waits);
     if (rc != RP_WOULD_BLOCK) return rc;
     file->would_block = true;
-    return file->may_block ? rp_read_verified(file->view->database, bytes, count, offset, true) : rc;
+    return file->may_block ? rp_read_verified(database, bytes, count, offset, true) : rc;
 }
 
 int rp_main_file_count_read(rp_main_file *file) {
@@ -196,6 +202,7 @@ static int main_shm_lock(sqlite3_file *base, int first, int count, int flags) {
         rp_capture(file);
     }
     rp_wal_index_unlock(&view->index, &file->locks, first, count);
+    if (!(file->locks.shared & WAL_READ_LOCKS)) rp_read_ahead_end(&file->ahead); // the transaction has ended
     return SQLITE_OK;
 }
 

@@ -15,10 +15,11 @@
 // The behavior of preadv2 on this thread: 0 to read, -1 to return no bytes as Linux 5.9 can, or an error number.
 static _Thread_local int fault;
 static _Thread_local int faults;
+static _Thread_local off_t first_faulty_offset;
 
 // Replaces the function of the C library.
 ssize_t preadv2(int fd, const struct iovec *vectors, int count, off_t offset, int flags) {
-    if (fault == 0) return syscall(SYS_preadv2, fd, vectors, count, offset, 0L, flags);
+    if (fault == 0 || offset < first_faulty_offset) return syscall(SYS_preadv2, fd, vectors, count, offset, 0L, flags);
     faults++;
     if (fault < 0) return 0;
     errno = fault;
@@ -26,6 +27,7 @@ ssize_t preadv2(int fd, const struct iovec *vectors, int count, off_t offset, in
 }
 #else
 static int fault, faults;
+static off_t first_faulty_offset;
 #endif
 
 // Creates a file with a BLOB of 20,000 letters, most of which are on overflow pages at its end.
@@ -75,11 +77,38 @@ static void shortened_file_causes_errors(const char *directory) {
     free(path);
 }
 
+// All but the first 50 pages are on the disk. The scan may get the 15 pages after these from a read that began earlier.
+static void scans_do_not_wait(const char *directory) {
+    char *path = path_in(directory, "reads", 2);
+    sqlite3 *connection;
+    OK(sqlite3_open(path, &connection));
+    OK(run(connection, "PRAGMA page_size = 4096; PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT zeroblob(1e6) b"));
+    OK(sqlite3_close(connection));
+    rp_database *database;
+    OK(rp_open(path, NULL, &database));
+    OK(rp_connection_open(database, RP_COMMITTED, &connection));
+    OK(run(connection, "SELECT 1 FROM t"));
+    rp_connection_set_blocking(connection, false);
+    fault = EAGAIN;
+    first_faulty_offset = 50 * RP_PAGE_SIZE;
+    EXPECT_RC(run(connection, "SELECT hex(b) FROM t"), RP_WOULD_BLOCK);
+    rp_connection_set_blocking(connection, true);
+    int rc;
+    EXPECT(number_of(connection, "SELECT b = zeroblob(1e6) FROM t", &rc) == 1);
+    fault = 0;
+    first_faulty_offset = 0;
+    OK(sqlite3_close(connection));
+    OK(rp_close(database));
+    free(path);
+}
+
 int pager_reads(const char *directory) {
     writers_read_again(directory, -1);
     writers_read_again(directory, EOPNOTSUPP);
     writers_read_again(directory, ENOSYS);
     shortened_file_causes_errors(directory);
-    printf("reads: no page of zeros\n");
+    scans_do_not_wait(directory);
+    check_scans(directory);
+    printf("reads: no page of zeros, and no stale page\n");
     return 0;
 }

@@ -7,7 +7,8 @@
 /// Checks the documented behavior of the API, case by case.
 int pager_behavior(const char *directory);
 
-/// Lets reads of the database file return nothing or fail, and checks that no data changes.
+/// Lets reads of the database file return nothing or fail, and checks that no data changes. Checks that
+/// scans get no stale page.
 int pager_reads(const char *directory);
 
 /// Tries operations that would break replication, with all protection above the VFS removed.
