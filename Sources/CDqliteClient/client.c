@@ -4,11 +4,12 @@
 #include <errno.h>
 #include <unistd.h>
 
-// The defaults of DqliteClientConfiguration in Swift.
+// The times in milliseconds are the defaults of DqliteClientConfiguration in Swift.
 static const int64_t default_options[DQLC_OPTION_COUNT] = {
     [DQLITE_CLIENT_CALL_TIMEOUT_MS] = 5000,  [DQLITE_CLIENT_PROBE_TIMEOUT_MS] = 500,
     [DQLITE_CLIENT_POLL_INTERVAL_MS] = 50,   [DQLITE_CLIENT_LIVENESS_TIMEOUT_MS] = 1000,
     [DQLITE_CLIENT_INITIAL_BACKOFF_MS] = 50, [DQLITE_CLIENT_MAXIMUM_BACKOFF_MS] = 1000,
+    [DQLITE_CLIENT_BUSY_POLL_US] = 100,
 };
 
 int dqlite_client_open(const char *addresses, const char *database, dqlite_client **result) {
@@ -73,10 +74,12 @@ int dqlite_client_set_option(dqlite_client *client, int option, int64_t value) {
     if (option < 0 || option >= DQLC_OPTION_COUNT) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "unknown option %d", option);
     }
-    if (value < 1 || value > INT32_MAX) {
+    bool is_short = option == DQLITE_CLIENT_BUSY_POLL_US;
+    int minimum = is_short ? 0 : 1, maximum = is_short ? 1000 : INT32_MAX;
+    if (value < minimum || value > maximum) {
         return dqlc_fail(
-            &client->error, DQLITE_CLIENT_MISUSE, "invalid value %lld for option %d: expected 1 to %d milliseconds",
-            (long long)value, option, INT32_MAX);
+            &client->error, DQLITE_CLIENT_MISUSE, "invalid value %lld for option %d: expected %d to %d %s",
+            (long long)value, option, minimum, maximum, is_short ? "microseconds" : "milliseconds");
     }
     client->options[option] = value;
     return DQLITE_CLIENT_OK;

@@ -177,8 +177,7 @@ int dqlc_receive(dqlite_client *client, Dqlite__Response **result) {
             check = now + liveness;
             has_pinged = true;
         } else if (link->read_events) {
-            struct pollfd sockets[2] = {dqlc_link_pollfd(link)};
-            dqlc_wait(client, sockets, 1, check < call->deadline ? check : call->deadline);
+            dqlc_wait_for_response(client, check < call->deadline ? check : call->deadline);
             link->read_events = 0;
         }
     }

@@ -20,7 +20,7 @@
 enum {
     // An internal result: wait for the socket, then call the function again.
     DQLC_AGAIN = -1,
-    DQLC_OPTION_COUNT = DQLITE_CLIENT_MAXIMUM_BACKOFF_MS + 1,
+    DQLC_OPTION_COUNT = DQLITE_CLIENT_BUSY_POLL_US + 1,
     DQLC_MAXIMUM_ENVELOPE = 64 << 20,
     // The number of bytes of a result that the node may send ahead.
     DQLC_WINDOW = 256 << 10,
@@ -214,6 +214,9 @@ struct dqlite_client {
     uint64_t last_session_id;
     int64_t changes, last_insert_rowid;
     uint64_t random;
+    // In microseconds: the length of the last wait for a response, or 0, and the time at which the client has made up
+    // for all busy polling that brought no response.
+    int64_t last_wait, polling_repaid;
     // dqlite_client_interrupt() sets the flag, and writes to the second socket to end a wait.
     atomic_bool is_interrupted;
     int wake[2];
@@ -234,6 +237,9 @@ void dqlc_release(dqlite_client *client);
 int64_t dqlc_now(void);
 // Waits for the sockets, an interrupt, or a time. `sockets` needs space for one more element.
 void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int64_t until);
+// Like dqlc_wait() for the client's connection, but polls first if that is likely to pay. See
+// DQLITE_CLIENT_BUSY_POLL_US.
+void dqlc_wait_for_response(dqlite_client *client, int64_t until);
 // Returns 50 to 100 percent of a duration.
 int64_t dqlc_jitter(dqlite_client *client, int64_t duration);
 // Returns the next pause. `*backoff` is 0 before the first one.

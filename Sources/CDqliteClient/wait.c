@@ -3,12 +3,17 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <sched.h>
 #include <time.h>
 
-int64_t dqlc_now(void) {
+static int64_t microseconds(void) {
     struct timespec time;
     clock_gettime(CLOCK_MONOTONIC, &time);
-    return (int64_t)time.tv_sec * 1000 + time.tv_nsec / 1000000;
+    return (int64_t)time.tv_sec * 1000000 + time.tv_nsec / 1000;
+}
+
+int64_t dqlc_now(void) {
+    return microseconds() / 1000;
 }
 
 void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int64_t until) {
@@ -18,6 +23,37 @@ void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int6
     if (poll(sockets, (nfds_t)count + 1, duration < 0 ? 0 : duration > INT_MAX ? INT_MAX : (int)duration) <= 0) return;
     char bytes[256];
     if (sockets[count].revents) dqlc_stream_read(&(struct dqlc_stream){.socket = client->wake[0]}, bytes, sizeof bytes);
+}
+
+// Returns whether the socket is ready. A late success counts as waste, too: it shows that other threads need the
+// processor, and a thread that has yielded to them runs again later than one that is woken.
+static bool poll_briefly(dqlite_client *client, struct pollfd *socket, int64_t start, int64_t limit) {
+    // The client repays each wasted microsecond with 100 without polling, and may owe 0.1 s. One attempt costs at most
+    // 1 s, even if the process was stopped during it.
+    enum { PRICE = 100, CREDIT = 100000, HIGHEST_COST = 1000000 };
+    if (client->polling_repaid > start + CREDIT) return false;
+    bool is_ready;
+    int64_t duration;
+    do {
+        // The node may be waiting for this processor.
+        sched_yield();
+        is_ready = poll(socket, 1, 0) > 0;
+        duration = microseconds() - start;
+    } while (!is_ready && duration < limit);
+    if (duration >= limit) {
+        if (client->polling_repaid < start) client->polling_repaid = start;
+        client->polling_repaid += duration < HIGHEST_COST / PRICE ? duration * PRICE : HIGHEST_COST;
+    }
+    return is_ready;
+}
+
+void dqlc_wait_for_response(dqlite_client *client, int64_t until) {
+    struct pollfd sockets[2] = {dqlc_link_pollfd(client->link)};
+    int64_t limit = client->options[DQLITE_CLIENT_BUSY_POLL_US], start = microseconds();
+    // A wait with sleep includes the time for waking up, so it can be much longer than polling would have been.
+    bool is_near = client->last_wait > 0 && client->last_wait < 4 * limit;
+    if (!is_near || !poll_briefly(client, sockets, start, limit)) dqlc_wait(client, sockets, 1, until);
+    client->last_wait = microseconds() - start;
 }
 
 void dqlite_client_interrupt(dqlite_client *client) {

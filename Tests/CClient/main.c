@@ -64,6 +64,7 @@ int main(int argc, char **argv) {
     int files = open_files();
     if (argc == 2 && strcmp(argv[1], "mocks") == 0) {
         test_mocks();
+        test_polling();
     } else if (argc == 3 && strcmp(argv[1], "statements") == 0) {
         test_statements(argv[2]);
     } else if (argc == 3 && strcmp(argv[1], "failover") == 0) {

@@ -62,7 +62,7 @@ def expect(actual, expected):
 
 def test_with_sanitizers(dqlite):
     run("clang", "-fuse-ld=lld", "-g", "-O1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all",
-        "-pthread", *WARNINGS,
+        "-pthread", *WARNINGS, "-Wl,--wrap=clock_gettime,--wrap=poll,--wrap=sched_yield",
         f"-I{CLIENT}/include", f"-I{BINDINGS}/include", *CLIENT.glob("*.c"), *HERE.glob("*.c"),
         *(BINDINGS / f"{name}.pb-c.c" for name in ["client", "envelope", "value"]), "-lprotobuf-c", "-o", "tests")
     run("./tests", "mocks")

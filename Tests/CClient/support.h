@@ -30,6 +30,7 @@ int64_t integer(dqlite_client *client, const char *sql);
 void pause_briefly(void);
 
 void test_mocks(void);
+void test_polling(void);
 void test_statements(const char *addresses);
 void test_failover(const char *addresses);
 

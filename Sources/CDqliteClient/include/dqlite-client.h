@@ -122,7 +122,7 @@ DQLITE_CLIENT_API void dqlite_client_close(dqlite_client *client);
 // Connects to the leader now, unless the client has a connection. Other calls do this when they need to.
 DQLITE_CLIENT_API int dqlite_client_connect(dqlite_client *client);
 
-// Options, with their defaults. Each is a number of milliseconds from 1 to 2^31 - 1.
+// Options, with their defaults. Each that ends in _MS is a number of milliseconds from 1 to 2^31 - 1.
 enum {
     // The time limit for a call (5000). Each dqlite_client_step() is a call of its own.
     DQLITE_CLIENT_CALL_TIMEOUT_MS = 0,
@@ -136,7 +136,12 @@ enum {
     // The first pause between attempts (50). Pauses double, and each is shortened by up to half at random.
     DQLITE_CLIENT_INITIAL_BACKOFF_MS = 4,
     // The longest pause between attempts (1000).
-    DQLITE_CLIENT_MAXIMUM_BACKOFF_MS = 5
+    DQLITE_CLIENT_MAXIMUM_BACKOFF_MS = 5,
+    // The microseconds, from 0 to 1000, for which the client polls for a response before its thread sleeps (100).
+    // Waking a thread can take longer than a select on a nearby node. The client polls only if its previous wait took
+    // less than 4 times this limit, and lets other threads run meanwhile. It also pauses polling so that attempts
+    // without a response take about 1% of the time at most. 0 turns polling off.
+    DQLITE_CLIENT_BUSY_POLL_US = 6
 };
 
 // Sets an option for all later calls.
