@@ -258,6 +258,9 @@ let package = Package(
             ],
             swiftSettings: settings),
         .testTarget(name: "ArchitectureTests", swiftSettings: settings),
+        .testTarget(
+            name: "DqliteCommandTests", dependencies: ["CSQLite", "NodeProcess", "TestSupport"],
+            swiftSettings: settings),
         .testTarget(name: "DemoTests", dependencies: ["demo"], swiftSettings: settings),
         .target(
             name: "CReplicaPagerPrograms", dependencies: ["CReplicaPager"],

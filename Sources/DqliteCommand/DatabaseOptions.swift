@@ -2,6 +2,16 @@ import ArgumentParser
 import DqliteClient
 import DqliteNode
 import Logging
+import NIOCore
+import NIOPosix
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
 
 /// The options of commands that use a database of a running cluster.
 struct DatabaseOptions: ParsableArguments {
@@ -73,8 +83,15 @@ extension DqliteAddress {
             guard case .success = await self.askForLeader(in: .dqlite) else { return "\(self) closes the connection" }
             return "\(self) is a node of C dqlite, which this command does not support; see \"Move from C dqlite\" in "
                 + "docs/upgrading.md"
-        case .failure(let error):
-            return error.code == .connectFailed ? "\(self) accepts no connection" : "\(self) does not respond"
+        case .failure(let error) where error.code == .connectFailed:
+            if self.description.contains("://") { return "\(self) is a URL; write only HOST:PORT" }
+            // The descriptions of NIO's errors also name its types and functions.
+            let cause = (error.underlyingError as? NIOConnectionError)?.connectionErrors.first?.error
+            let reason = (cause ?? error.underlyingError).map { cause in
+                (cause as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(cause)"
+            }
+            return "\(self) accepts no connection" + (reason.map { ": " + $0 } ?? "")
+        case .failure: return "\(self) does not respond"
         }
     }
 }
@@ -96,8 +113,8 @@ struct DatabaseFailure: Error, CustomStringConvertible {
     var causes: [String] = []
 
     var description: String {
-        var message = self.error.server?.message ?? self.error.message ?? "\(self.error.code)"
-        for cause in self.causes { message += "\n  " + cause }
+        var message = Terminal.safe(self.error.server?.message ?? self.error.message ?? "\(self.error.code)")
+        for cause in self.causes { message += "\n  " + Terminal.safe(cause) }
         return self.error.outcome == .unknown ? message + "; the changes may or may not be committed" : message
     }
 }

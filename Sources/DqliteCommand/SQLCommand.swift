@@ -1,6 +1,5 @@
 import ArgumentParser
 import DqliteClient
-import NIOCore
 
 /// `dqlite sql`, which runs statements in a database of a running cluster.
 struct SQLCommand: AsyncParsableCommand {
@@ -8,18 +7,26 @@ struct SQLCommand: AsyncParsableCommand {
         commandName: "sql",
         abstract: "Run SQL statements in a database of a running cluster.",
         discussion: """
-            Prints rows as tab-separated text, after a line with the names of the columns. NULL is printed as NULL, \
-            and a BLOB as x'…'. In text, \\t, \\n, \\r, and \\\\ stand for a tab, a line feed, a carriage return, \
-            and a backslash.
+            On a terminal and without statements, this is a shell; enter .help there.
 
-            The command stops at the first error. Earlier statements remain committed, unless they belong to a \
-            transaction that you have started with BEGIN.
+            The format tsv prints rows as tab-separated text, after a line with the names of the columns. NULL is \
+            printed as NULL, and a BLOB as x'…'. In text, \\t, \\n, \\r, and \\\\ stand for a tab, a line feed, a \
+            carriage return, and a backslash. Only json distinguishes all values.
+
+            A script must be UTF-8, and must end its transactions. It stops at the first error. Earlier statements \
+            remain committed, unless they belong to a transaction that you have started with BEGIN.
             """)
 
     @OptionGroup var database: DatabaseOptions
 
     @Argument(help: "The statements, separated by semicolons. Without them, the command reads standard input.")
     var sql: String?
+
+    @Option(help: "How to print rows. The default is table on a terminal, and tsv elsewhere.")
+    var format: OutputFormat?
+
+    @Flag(help: "Print CSV without the apostrophe that keeps a spreadsheet from running text as a formula.")
+    var raw = false
 
     @Flag(
         help: """
@@ -28,59 +35,62 @@ struct SQLCommand: AsyncParsableCommand {
             """)
     var splitTransactions = false
 
-    /// The node has its own limit for the duration of statements.
-    private static let options = DqliteCallOptions(timeout: .seconds(24 * 3600))
+    var formatter: CellFormatter {
+        let isTerminal = Terminal.isOutput
+        return CellFormatter(
+            format: self.format ?? (isTerminal ? .table : .tsv), isRaw: self.raw, isTerminal: isTerminal)
+    }
+
+    func validate() throws {
+        if self.raw, self.format != .csv { throw ValidationError("--raw needs --format csv") }
+    }
 
     func run() async throws {
+        if self.sql == nil, Keyboard.isPresent, Terminal.isOutput {
+            var shell = Shell(self)
+            return try await shell.run()
+        }
+        try await self.withRunner(formatter: self.formatter) { runner in
+            if let sql = self.sql {
+                try await Self.run(argument: sql, with: runner)
+            } else {
+                while case let bytes = try await StandardStreams.input(), !bytes.isEmpty { try await runner.run(bytes) }
+                try await runner.run([], isLast: true)
+            }
+            guard await !runner.databaseExists() else { return }
+            // Scripts use statements such as SELECT 1 to wait for a cluster, so they must succeed without a database.
+            let absence = await runner.absence
+            guard await runner.hasStatements else {
+                throw ScriptFailure(
+                    "\(absence), and the input has no statements; pass the name first, and then the SQL")
+            }
+            StandardStreams.report("Warning: \(Terminal.safe(absence))")
+        }
+    }
+
+    /// Opens a session with the leader for the duration of `body`.
+    func withRunner<Value: Sendable>(
+        formatter: CellFormatter, _ body: (ScriptRunner) async throws -> Value
+    ) async throws -> Value {
         try await self.database.withConnection { connection in
-            var splitter = StatementSplitter()
-            var transactions = TransactionSplitter()
-            var text = self.sql ?? readLine(strippingNewline: false)
-            while let part = text {
-                splitter.append(part)
-                while let statement = splitter.next() {
-                    try await Self.run(statement, on: connection)
-                    guard self.splitTransactions, transactions.needsSplit(after: statement) else { continue }
-                    try await Self.run("COMMIT", on: connection)
-                    try await Self.run("BEGIN", on: connection)
-                }
-                text = self.sql == nil ? readLine(strippingNewline: false) : nil
-            }
-            if let statement = splitter.rest { try await Self.run(statement, on: connection) }
+            try await body(
+                ScriptRunner(
+                    connection: connection, database: self.database.name, formatter: formatter,
+                    splitsTransactions: self.splitTransactions))
         }
     }
 
-    private static func run(_ statement: String, on connection: DqliteConnection) async throws {
-        let rows = try await connection.query(DqliteQuery(unsafeSQL: statement), options: self.options)
-        if rows.columns.count > 0 { print(rows.columns.names.map(self.escaped).joined(separator: "\t")) }
-        for try await row in rows {
-            print(try row.map { self.text(of: try $0.decode(DqliteValue.self)) }.joined(separator: "\t"))
+    private static func run(argument sql: String, with runner: ScriptRunner) async throws {
+        // Swift has replaced invalid UTF-8 in the arguments, so look for the original bytes.
+        let arguments = (0..<Int(CommandLine.argc)).compactMap { CommandLine.unsafeArgv[$0] }.map { start in
+            (0...).prefix { start[$0] != 0 }.map { UInt8(truncatingIfNeeded: start[$0]) }
         }
-    }
-
-    private static func text(of value: DqliteValue) -> String {
-        switch value {
-        case .null: "NULL"
-        case .integer(let number): "\(number)"
-        case .real(let number): "\(number)"
-        case .text(let text): self.escaped(text)
-        case .blob(let bytes):
-            "x'" + bytes.readableBytesView.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() + "'"
+        let bytes = arguments.last { String(decoding: $0, as: UTF8.self).utf8.elementsEqual(sql.utf8) }
+        do throws(ScriptFailure) {
+            try await runner.run(bytes ?? Array(sql.utf8), isLast: true)
+        } catch var failure {
+            if !sql.utf8.contains(UInt8(ascii: "\n")) { failure.location = nil }
+            throw failure
         }
-    }
-
-    /// Returns the text on a single line and without tabs, so that rows and columns remain separate.
-    private static func escaped(_ text: String) -> String {
-        var result = ""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\t": result += "\\t"
-            case "\n": result += "\\n"
-            case "\r": result += "\\r"
-            case "\\": result += "\\\\"
-            default: result.unicodeScalars.append(scalar)
-            }
-        }
-        return result
     }
 }

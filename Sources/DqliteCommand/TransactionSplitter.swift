@@ -1,21 +1,41 @@
-/// Decides when to commit an open transaction and begin another one, so that a long script does not exceed the limit
-/// for the size of a transaction.
+import DqliteClient
+
+/// Follows the transactions of a script. It decides when to commit an open transaction and begin another one, so that a
+/// long script does not exceed the limit for the size of a transaction.
 struct TransactionSplitter {
     /// The largest size of the statements in a transaction. Statements can change more pages than they have text.
     private static let maximumSize = 512 << 10
 
-    /// The size of the statements in the open transaction, or `nil` if there is none.
-    private var size: Int?
+    /// The statement that has begun the open transaction, or `nil` if there is none.
+    private(set) var begin: ScriptStatement?
+    /// The line up to which the open transaction is committed, or `nil` if it was not split.
+    private(set) var committedLine: Int?
+    /// The size of the statements since the last commit.
+    private var size = 0
+    /// The number of open savepoints. It is too high if a statement has ended several of them.
+    private var savepoints = 0
 
-    /// Returns `true` if the transaction must be split after this statement.
-    mutating func needsSplit(after statement: String) -> Bool {
-        switch statement.drop(while: \.isWhitespace).prefix(while: \.isLetter).uppercased() {
-        case "BEGIN": self.size = 0
-        case "COMMIT", "END", "ROLLBACK": self.size = nil
-        default: self.size = self.size.map { $0 + statement.utf8.count }
-        }
-        guard let size = self.size, size > Self.maximumSize else { return false }
-        self.size = 0
-        return true
+    /// Whether the transaction is due to be split. A commit would end its savepoints, so it waits for their release.
+    var needsSplit: Bool { self.size > Self.maximumSize && self.savepoints == 0 && self.begin?.keyword == "BEGIN" }
+
+    /// Returns `true` if the statement rolls back the whole transaction, and not only to a savepoint.
+    static func rollsBack(_ statement: ScriptStatement) -> Bool {
+        statement.keyword == "ROLLBACK" && !SQLScanner.tokens(of: statement.text).contains("to")
     }
+
+    /// Records a statement that has not failed.
+    mutating func note(_ statement: ScriptStatement) {
+        switch statement.keyword {
+        case "BEGIN": self.begin = statement
+        case "COMMIT", "END": self = Self()
+        case "ROLLBACK" where Self.rollsBack(statement): self = Self()
+        case "SAVEPOINT":
+            self.begin = self.begin ?? statement
+            self.savepoints += 1
+        case "RELEASE": self.savepoints -= 1
+        default: if self.begin != nil { self.size += statement.text.utf8.count }
+        }
+    }
+
+    mutating func noteSplit(after statement: ScriptStatement) { (self.size, self.committedLine) = (0, statement.line) }
 }

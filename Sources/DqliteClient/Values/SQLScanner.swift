@@ -23,10 +23,10 @@ package struct SQLScanner: Hashable, Sendable {
     package var isInText: Bool { self.place != .code }
 
     /// Whether the scanner is inside a comment.
-    var isInComment: Bool { self.place == .lineComment || self.place == .blockComment }
+    package var isInComment: Bool { self.place == .lineComment || self.place == .blockComment }
 
     /// Whether the scanner is inside a comment that ends with the line.
-    var isInLineComment: Bool { self.place == .lineComment }
+    package var isInLineComment: Bool { self.place == .lineComment }
 
     mutating func scan(_ text: String) {
         for byte in text.utf8 { self.scan(byte) }
@@ -68,7 +68,7 @@ package struct SQLScanner: Hashable, Sendable {
 
     /// Returns the words and punctuation marks of the text, in lowercase and without comments. A parameter is one word,
     /// and a string or quoted name is represented by its first quote.
-    static func tokens(of text: String) -> [String] {
+    package static func tokens(of text: String) -> [String] {
         var scanner = SQLScanner()
         var tokens: [[UInt8]] = []
         var isInWord = false

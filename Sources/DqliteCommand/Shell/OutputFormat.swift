@@ -1,0 +1,106 @@
+import ArgumentParser
+import DqliteClient
+import NIOCore
+
+/// How `dqlite sql` prints rows.
+enum OutputFormat: String, CaseIterable, ExpressibleByArgument {
+    case tsv, table, json, csv
+}
+
+/// Turns names and values into the cells of a format.
+struct CellFormatter {
+    var format: OutputFormat
+    /// Whether CSV keeps text that a spreadsheet would run as a formula, and bytes that are not UTF-8.
+    let isRaw: Bool
+    let isTerminal: Bool
+
+    func cell(_ cell: DqliteCell) -> [UInt8] {
+        let isJSON = self.format == .json
+        if let bytes = cell.bytes?.readableBytesView {
+            if cell.dataType == .text { return self.text(Array(bytes)) }
+            return Array((isJSON ? #"{"blob":"\#(Self.hex(bytes))"}"# : "x'\(Self.hex(bytes))'").utf8)
+        }
+        switch try? cell.decode(DqliteValue.self) {
+        case .integer(let number)?: return Array("\(number)".utf8)
+        // JSON has no infinity. Parsers round this number to it.
+        case .real(let number)? where isJSON && number.isInfinite: return Array((number < 0 ? "-9e999" : "9e999").utf8)
+        case .real(let number)?: return Array("\(number)".utf8)
+        default: return self.format == .csv ? [] : Array((isJSON ? "null" : "NULL").utf8)
+        }
+    }
+
+    func text(_ bytes: [UInt8]) -> [UInt8] {
+        switch self.format {
+        case .table: return Array(Terminal.safe(Self.readable(bytes)).utf8)
+        case .json:
+            let text = String(validating: bytes, as: UTF8.self)
+            return Array((text.map(Self.json) ?? #"{"text":"\#(Self.hex(bytes))"}"#).utf8)
+        case .tsv:
+            var escaped: [UInt8] = []
+            for byte in bytes {
+                switch byte {
+                case UInt8(ascii: "\t"): escaped += #"\t"#.utf8
+                case UInt8(ascii: "\n"): escaped += #"\n"#.utf8
+                case UInt8(ascii: "\r"): escaped += #"\r"#.utf8
+                case UInt8(ascii: "\\"): escaped += #"\\"#.utf8
+                default: escaped.append(byte)
+                }
+            }
+            return self.printable(escaped)
+        case .csv:
+            var text = self.isRaw && !self.isTerminal ? bytes : self.printable(bytes)
+            if !self.isRaw, Self.mayBeFormula(text) { text.insert(UInt8(ascii: "'"), at: 0) }
+            // Quotes distinguish empty text from NULL. Some spreadsheets also split cells at semicolons and tabs.
+            guard text.isEmpty || text.contains(where: "\",;\t\r\n".utf8.contains) else { return text }
+            let quote = UInt8(ascii: "\"")
+            return [quote] + text.replacing([quote], with: [quote, quote]) + [quote]
+        }
+    }
+
+    private func printable(_ bytes: [UInt8]) -> [UInt8] {
+        let text = Self.readable(bytes)
+        return Array((self.isTerminal ? Terminal.safe(text) : text).utf8)
+    }
+
+    /// Returns the text with an escape such as `\xe9` for each byte that is not a part of a UTF-8 character.
+    static func readable(_ bytes: [UInt8]) -> String {
+        if let text = String(validating: bytes, as: UTF8.self) { return text }
+        var (text, rest) = ("", bytes[...])
+        while !rest.isEmpty {
+            let character = (1...4).lazy.compactMap { String(validating: rest.prefix($0), as: UTF8.self) }.first
+            text += character ?? "\\x" + Self.hex(rest.prefix(1))
+            rest.removeFirst(character?.utf8.count ?? 1)
+        }
+        return text
+    }
+
+    private static func mayBeFormula(_ text: [UInt8]) -> Bool {
+        let first = String(decoding: text, as: UTF8.self).unicodeScalars.first { !$0.properties.isWhitespace }
+        // Spreadsheets for East Asia also accept the full-width signs.
+        return first.map("=+-@＝＋－＠".unicodeScalars.contains) ?? false
+    }
+
+    private static func json(_ text: String) -> String {
+        var result = "\""
+        for scalar in text.unicodeScalars {
+            switch scalar {
+            case "\"", "\\": result += "\\\(scalar)"
+            case "\n": result += "\\n"
+            case _ where Terminal.isControl(scalar):
+                result += "\\u" + Self.hex([UInt8(scalar.value >> 8), UInt8(scalar.value & 0xff)])
+            default: result.unicodeScalars.append(scalar)
+            }
+        }
+        return result + "\""
+    }
+
+    private static func hex(_ bytes: some Sequence<UInt8>) -> String {
+        let digits = Array("0123456789abcdef".utf8)
+        var text: [UInt8] = []
+        for byte in bytes {
+            text.append(digits[Int(byte >> 4)])
+            text.append(digits[Int(byte & 15)])
+        }
+        return String(decoding: text, as: UTF8.self)
+    }
+}

@@ -1,0 +1,87 @@
+import DqliteClient
+
+/// Prints the rows of one statement while they arrive.
+struct ResultPrinter {
+    /// A table takes the widths of its columns from this many rows or bytes, and prints later rows without waiting.
+    private static let sample = (rows: 1000, bytes: 1 << 20)
+    /// A longer cell does not widen the column in other rows.
+    private static let maximumWidth = 80
+
+    private let formatter: CellFormatter
+    private let names: [[UInt8]]
+    private var output: [UInt8] = []
+    private var hasRows = false
+    /// The header and the first rows of a table, until it has widths.
+    private var held: [[String]] = []
+    private var heldSize = 0
+    private var widths: [Int]?
+
+    init(columns: [String], formatter: CellFormatter) {
+        self.formatter = formatter
+        self.names = (formatter.format == .json ? Self.unique(columns) : columns).map { formatter.text(Array($0.utf8)) }
+        if formatter.format == .json { self.output += "[".utf8 } else { self.add(self.names) }
+    }
+
+    mutating func print(_ row: DqliteRow) throws(ScriptFailure) {
+        self.add(row.map(self.formatter.cell))
+        self.hasRows = true
+        if self.formatter.isTerminal || self.output.count >= 64 << 10 { try self.flush() }
+    }
+
+    /// Prints the remaining rows.
+    ///
+    /// - Parameter isComplete: `false` after an error. JSON then lacks its end, so that no parser accepts it.
+    mutating func finish(isComplete: Bool) throws(ScriptFailure) {
+        switch self.formatter.format {
+        case .json: self.output += (isComplete ? "]\n" : "\n").utf8
+        case .table: self.releaseTable()
+        case .tsv, .csv: break
+        }
+        try self.flush()
+    }
+
+    private mutating func add(_ cells: [[UInt8]]) {
+        switch self.formatter.format {
+        case .tsv, .csv:
+            self.output += cells.joined(separator: (self.formatter.format == .csv ? "," : "\t").utf8)
+            self.output += "\n".utf8
+        case .json:
+            self.output += (self.hasRows ? ",\n{" : "{").utf8
+            self.output += zip(self.names, cells).map { $0 + [UInt8(ascii: ":")] + $1 }.joined(separator: ",".utf8)
+            self.output += "}".utf8
+        case .table:
+            let texts = cells.map { String(decoding: $0, as: UTF8.self) }
+            if let widths = self.widths {
+                self.output += Terminal.line(texts, widths: widths).utf8
+                return
+            }
+            self.held.append(texts)
+            self.heldSize += cells.reduce(0) { $0 + $1.count }
+            if self.held.count > Self.sample.rows || self.heldSize > Self.sample.bytes { self.releaseTable() }
+        }
+    }
+
+    private mutating func releaseTable() {
+        guard self.widths == nil else { return }
+        let widths = Terminal.widths(of: self.held).map { min($0, Self.maximumWidth) }
+        self.held.insert(widths.map { String(repeating: "-", count: $0) }, at: 1)
+        for row in self.held { self.output += Terminal.line(row, widths: widths).utf8 }
+        (self.widths, self.held) = (widths, [])
+    }
+
+    private mutating func flush() throws(ScriptFailure) {
+        defer { self.output.removeAll(keepingCapacity: true) }
+        try StandardStreams.output(self.output)
+    }
+
+    /// Numbers repeated names, because JSON parsers keep only one value for each key.
+    private static func unique(_ names: [String]) -> [String] {
+        var (taken, seen) = (Set(names), Set<String>())
+        return names.map { name in
+            if seen.insert(name).inserted { return name }
+            var number = 1
+            while !taken.insert("\(name):\(number)").inserted { number += 1 }
+            return "\(name):\(number)"
+        }
+    }
+}

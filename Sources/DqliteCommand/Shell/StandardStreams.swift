@@ -1,0 +1,60 @@
+import Dispatch
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+/// Reads and writes the standard streams. Unlike `readLine` and `print`, it keeps all bytes and reports errors.
+enum StandardStreams {
+    /// Returns the next bytes of standard input, or none at its end.
+    static func input() async throws(ScriptFailure) -> [UInt8] {
+        let result = await self.blocking { () -> Result<[UInt8], ScriptFailure> in
+            var bytes = [UInt8](repeating: 0, count: 256 << 10)
+            while true {
+                let count = read(STDIN_FILENO, &bytes, 256 << 10)
+                if count >= 0 { return .success(Array(bytes[..<count])) }
+                if let reason = self.failure(of: STDIN_FILENO, awaiting: POLLIN) {
+                    return .failure(ScriptFailure("cannot read the input: \(reason)"))
+                }
+            }
+        }
+        return try result.get()
+    }
+
+    /// Writes to standard output. A reader that has closed its pipe, such as `head`, does not stop the script.
+    static func output(_ bytes: [UInt8], to descriptor: CInt = STDOUT_FILENO) throws(ScriptFailure) {
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
+            if count >= 0 {
+                rest.removeFirst(count)
+            } else if errno == EPIPE {
+                return
+            } else if let reason = self.failure(of: descriptor, awaiting: POLLOUT) {
+                throw ScriptFailure("cannot write the output: \(reason)")
+            }
+        }
+    }
+
+    /// Writes a line to standard error.
+    static func report(_ line: String) { try? self.output(Array((line + "\n").utf8), to: STDERR_FILENO) }
+
+    /// Runs `body` on another thread, so that the client's tasks continue while it waits.
+    static func blocking<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
+        await withCheckedContinuation { continuation in
+            DispatchQueue.global().async { continuation.resume(returning: body()) }
+        }
+    }
+
+    /// Returns the description of `errno`, or `nil` as soon as the call can be repeated.
+    private static func failure(of descriptor: CInt, awaiting event: CInt) -> String? {
+        guard errno == EINTR || errno == EAGAIN else { return String(cString: strerror(errno)) }
+        var request = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+        _ = poll(&request, 1, -1)
+        return nil
+    }
+}

@@ -1,0 +1,18 @@
+import Foundation
+import TestSupport
+import Testing
+
+@Suite(.timeLimit(.minutes(5)))
+struct AddressTests {
+    @Test func errorNamesEachAddressWithItsCause() async throws {
+        try await Node.with { node in
+            let port = try LoopbackPort()
+            let (closed, url) = ("127.0.0.1:\(port.number)", "tcp://\(node.address)")
+            let ended = try await node.run([Node.program, "sql", "--members", "\(closed),\(url)", "shop", "SELECT 1"])
+            withExtendedLifetime(port) {}
+            #expect(ended.status == 1)
+            #expect(ended.errors.contains("\(closed) accepts no connection: Connection refused\n"))
+            #expect(ended.errors.contains("\(url) is a URL; write only HOST:PORT\n"))
+        }
+    }
+}

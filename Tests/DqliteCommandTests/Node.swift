@@ -1,0 +1,88 @@
+import CSQLite
+import Foundation
+import NodeProcess
+import TestSupport
+import Testing
+
+/// A node in its own process, against which tests run `dqlite sql`.
+struct Node {
+    struct Ended: Equatable {
+        var status: CInt = 0
+        var output = ""
+        var errors = ""
+    }
+
+    /// The program is next to the test bundle or in a parent directory.
+    static let program =
+        ["", "../", "../../", "../../../"].map { ServerProcess.binaries.path + "/" + $0 + "dqlite" }
+        .first(where: FileManager.default.isExecutableFile) ?? "dqlite"
+
+    let folder: String
+    let address: String
+
+    static func with(_ options: [String] = [], _ body: (Node) async throws -> Void) async throws {
+        let folder = FileManager.default.temporaryDirectory.appending(path: "dqlite-sql-\(UUID())")
+        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(at: folder) }
+        let server = try ServerProcess(
+            URL(filePath: self.program), ServerProcess.nodeArguments(on: folder.appending(path: "node")) + options,
+            errors: folder.appending(path: "log"))
+        defer { server.kill() }
+        try await body(Node(folder: folder.path, address: "127.0.0.1:\(server.port)"))
+    }
+
+    /// The command, without its optional arguments.
+    func command(_ database: String = "shop") -> [String] {
+        [Self.program, "sql", "--members", self.address, database]
+    }
+
+    func sql(_ arguments: String..., in database: String = "shop", input: some Sequence<UInt8> = [UInt8]())
+        async throws -> Ended
+    {
+        try await self.run(self.command(database) + arguments, input: input)
+    }
+
+    /// Runs the command with Bash, which receives it as `"$@"`.
+    func bash(_ script: String) async throws -> Ended {
+        try await self.run(["/bin/bash", "-c", script, "bash"] + self.command())
+    }
+
+    func run(_ command: [String], input: some Sequence<UInt8> = [UInt8]()) async throws -> Ended {
+        let files = ["input", "output", "errors"].map { self.folder + "/" + $0 }
+        try Data(input).write(to: URL(filePath: files[0]))
+        let process = try spawnProcess(command[0], Array(command.dropFirst())) { actions in
+            for (number, file) in files.enumerated() {
+                let mode = number == 0 ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC
+                posix_spawn_file_actions_addopen(&actions, CInt(number), file, mode, 0o600)
+            }
+        }
+        let status = await onOwnThread {
+            var status: CInt = 0
+            while waitpid(process, &status, 0) < 0, errno == EINTR {}
+            return Self.exitStatus(status)
+        }
+        let texts = try files[1...].map { String(decoding: try Data(contentsOf: URL(filePath: $0)), as: UTF8.self) }
+        return Ended(status: status, output: texts[0], errors: texts[1])
+    }
+
+    /// Converts the status of `waitpid` to that of a shell.
+    static func exitStatus(_ status: CInt) -> CInt { status & 0x7f == 0 ? status >> 8 : 128 + status & 0x7f }
+}
+
+/// Runs a script in plain SQLite, and returns the first column of its last row.
+func plainSQLite(_ script: String) throws -> String {
+    var database: OpaquePointer?
+    try #require(sqlite3_open(":memory:", &database) == SQLITE_OK)
+    defer { sqlite3_close(database) }
+    var last = ""
+    let code = withUnsafeMutablePointer(to: &last) { last in
+        sqlite3_exec(
+            database, script,
+            { last, _, values, _ in
+                last?.assumingMemoryBound(to: String.self).pointee = values?[0].map { String(cString: $0) } ?? "NULL"
+                return 0
+            }, last, nil)
+    }
+    try #require(code == SQLITE_OK, "\(String(cString: sqlite3_errmsg(database)))")
+    return last
+}

@@ -1,0 +1,158 @@
+import Foundation
+import Testing
+
+/// Runs `dqlite sql` with scripts.
+@Suite(.serialized, .timeLimit(.minutes(5)))
+struct ScriptTests {
+    private static func inserts(_ numbers: ClosedRange<Int>) -> String {
+        numbers.map { "INSERT INTO u VALUES (\($0));\n" }.joined()
+    }
+
+    @Test func inputIsStoredUnchangedOrRejected() async throws {
+        try await Node.with { node in
+            #expect(try await node.sql("CREATE TABLE u (v)") == Node.Ended())
+            let insert = "INSERT INTO u VALUES (1);"
+            let rejected: [(input: Data?, cause: String, line: Int)] = [
+                ("\nINSERT INTO u\nVALUES ('café');".data(using: .isoLatin1), "not UTF-8", 3),
+                ("CREATE TABLE w (a /* é */);".data(using: .isoLatin1), "not UTF-8", 1),
+                (insert.data(using: .utf16BigEndian), "NUL", 1),
+                (insert.data(using: .utf16), "NUL", 1),
+                (Data("SELECT 1;\n\0\(insert)".utf8), "NUL", 2),
+                (Data("-- Rows\r\(insert)\r".utf8), "carriage return", 1),
+                (Data("DELETE\u{a0}FROM u;".utf8), "no-break space", 1),
+                (Data("/* Rows\n\(insert)".utf8), "inside a comment", 2),
+                (Data("-- Rows\nBEGIN;\n\(insert)".utf8), "before the COMMIT", 2),
+                (Data("SAVEPOINT a; SAVEPOINT b; \(insert) RELEASE b;".utf8), "before the COMMIT", 1),
+                (Data("BEGIN; SAVEPOINT a; ROLLBACK TO a; \(insert)".utf8), "before the COMMIT", 1),
+                (Data("SELECT 'a\nb';\r\n/*\n*/ SELECT x;".utf8), "no such column: x\n  line 4: SELECT x\n", 4),
+            ]
+            for (input, cause, line) in rejected {
+                let ended = try await node.sql(input: try #require(input))
+                #expect(ended.status == 1 && ended.errors.contains(cause) && ended.errors.contains("line \(line)"))
+            }
+            let argument = try await node.bash(#""$@" $'INSERT INTO u VALUES (\'caf\xe9\')'"#)
+            #expect(argument.status == 1 && argument.errors.contains("not UTF-8"))
+
+            let script = """
+                \u{feff}CREATE TRIGGER r AFTER INSERT ON u BEGIN SELECT 1; SELECT 2; END;\r
+                \u{feff}SAVEPOINT a; SAVEPOINT b; INSERT INTO u VALUES ('é\r\n\u{fffd}'); RELEASE a;;
+                """
+            let latin1 = try #require("-- é\nSELECT hex(v) /* é */ AS v FROM u -- é".data(using: .isoLatin1))
+            #expect(try await node.sql(input: Data(script.utf8) + latin1) == Node.Ended(output: "v\nC3A90D0AEFBFBD\n"))
+            #if os(Linux)
+                let full = try await node.bash(#""$@" 'SELECT 1' >/dev/full"#)
+                #expect(full.status == 1 && full.errors.contains("cannot write the output"))
+            #endif
+            let unreadable = try await node.bash(#""$@" </"#)
+            #expect(unreadable.status == 1 && unreadable.errors.contains("cannot read the input"))
+        }
+    }
+
+    @Test func combinedInsertsHaveTheEffectOfSingleOnes() async throws {
+        let forms = [
+            "INSERT INTO t VALUES(NULL,#,-1.5e+3)", "INSERT INTO t VALUES(NULL,'#;'')--',X'0a')",
+            #"INSERT INTO t VALUES(NULL,replace('a\n#','\n',char(10)),2.0)"#, "insert into t (b) values (#), ('#')",
+            "INSERT INTO t VALUES(NULL,(SELECT count(*) FROM t),#)", "INSERT INTO t VALUES(NULL,last_insert_rowid(),#)",
+            "INSERT INTO t VALUES(NULL,#,1)", "INSERT INTO t VALUES(NULL,changes(),#)", "REPLACE INTO t VALUES(3,#,#)",
+            "INSERT INTO t VALUES(1,#,0) ON CONFLICT DO UPDATE SET b = b + 1", "INSERT OR IGNORE INTO t VALUES(2,#,0)",
+            "INSERT INTO t (a) SELECT count(*) FROM t UNION VALUES (#)", "INSERT INTO t VALUES(NULL,#,1) -- note\n",
+            "INSERT INTO myvalues(\"values\") VALUES(#)",
+        ]
+        let rows = forms.flatMap { form in (1...9).map { form.replacing("#", with: "\($0)") + ";\n" } }
+        let script = """
+            BEGIN; CREATE TABLE t (id INTEGER PRIMARY KEY, a, b); CREATE TABLE myvalues ("values");
+            CREATE TRIGGER r AFTER INSERT ON myvalues BEGIN INSERT INTO t (a) SELECT sum("values") FROM myvalues; END;
+            \(rows.joined())\((1...1200).map { "INSERT INTO t VALUES(NULL,\($0),NULL);" }.joined())COMMIT;
+            SELECT group_concat(id || typeof(a) || hex(a) || quote(b)) AS v FROM t;
+            """
+        try await Node.with { node in
+            #expect(try await node.sql(input: script.utf8) == Node.Ended(output: "v\n\(try plainSQLite(script))\n"))
+
+            let returning = String(repeating: "INSERT INTO u VALUES (7) RETURNING v;", count: 9)
+            let returned = try await node.sql("BEGIN; CREATE TABLE u (v); \(returning) ROLLBACK")
+            #expect(returned == Node.Ended(output: String(repeating: "v\n7\n", count: 9)))
+
+            for (conflict, place) in [
+                ("ABORT", "line 22: INSERT INTO u VALUES (5)"), ("FAIL", "line 22: INSERT INTO u VALUES (5)"),
+                ("ROLLBACK", "lines 2 to 37"),
+            ] {
+                let table = "CREATE TABLE u (v UNIQUE ON CONFLICT \(conflict))"
+                let start = "DROP TABLE IF EXISTS u; \(table); BEGIN;\n"
+                let ended = try await node.sql(input: (start + Self.inserts(1...20) + Self.inserts(5...20)).utf8)
+                #expect(ended.status == 1 && ended.errors.hasPrefix("Error: UNIQUE constraint failed: u.v"))
+                #expect(ended.errors.hasSuffix("\n  \(place)\n"))
+                #expect(try await node.sql("SELECT count(*) AS n FROM u").output == "n\n0\n")
+            }
+        }
+    }
+
+    @Test func splitTransactionMustBeCommitted() async throws {
+        // The transaction is split after the sixth row, in line 8.
+        let row = "INSERT INTO u VALUES (zeroblob(150000) /*\(String(repeating: " ", count: 90_000))*/);\n"
+        let start = "CREATE TABLE u (v);\n/* Rows */ begin;\n" + String(repeating: row, count: 9)
+        try await Node.with(["--maximum-transaction-size", "1MiB"]) { node in
+            for (name, end, count) in [("a", "COMMIT;", 9), ("b", "ROLLBACK;", 6), ("c", "", 6)] {
+                let ended = try await node.sql("--split-transactions", in: name, input: (start + end).utf8)
+                #expect(ended.status == (count == 9 ? 0 : 1))
+                #expect(ended.errors.contains("committed the statements up to line 8") == (count == 6))
+                #expect(try await node.sql("SELECT count(*) AS n FROM u", in: name).output == "n\n\(count)\n")
+            }
+        }
+    }
+
+    @Test func missingDatabaseIsNamed() async throws {
+        try await Node.with { node in
+            let absence = "the database \"shop\" does not exist\n"
+            #expect(try await node.sql("PRAGMA integrity_check") == Node.Ended(status: 1, errors: "Error: " + absence))
+            #expect(try await node.sql("SELECT 1") == Node.Ended(output: "1\n1\n", errors: "Warning: " + absence))
+            let query = try await node.sql("SELECT * FROM t")
+            #expect(query.status == 1 && query.errors.hasSuffix(absence))
+            let swapped = try await node.sql(in: "DELETE FROM t")
+            #expect(swapped.status == 1 && swapped.errors.contains("\"DELETE FROM t\" does not exist"))
+            for name in ["new 100%?#", "file:other?mode=rwc"] {
+                let created = try await node.sql("CREATE TABLE t (a); PRAGMA quick_check", in: name)
+                #expect(created == Node.Ended(output: "quick_check\nok\n"))
+            }
+        }
+    }
+
+    @Test func formatsKeepValuesApart() async throws {
+        try await Node.with { node in
+            let script = """
+                CREATE TABLE t (a);
+                SELECT NULL a, 'NULL' a, x'41' b, 'x''41''' c, char(0, 27, 9) d, CAST(x'c3a9e9' AS TEXT) e, -9e999 f;
+                .format json
+                SELECT NULL a, 'NULL' a, x'41' b, 'x''41''' c, char(0, 27, 9) d, CAST(x'c3a9e9' AS TEXT) e, -9e999 f;
+                SELECT * FROM t; VALUES (1), (2.0), ('"\\');
+                .format csv
+                SELECT NULL a, '' b, 'x,"y"' c, -1 d, '=1+1' "@e", ' -2' f, char(9) || '+3' g, 'a;=1' h;
+                .format table
+                SELECT '漢字' a, 1 b UNION ALL SELECT char(27), NULL;
+                """
+            let expected = """
+                a\ta\tb\tc\td\te\tf
+                NULL\tNULL\tx'41'\tx'41'\t\0\u{1b}\\t\té\\xe9\t-inf
+                [{"a":null,"a:1":"NULL","b":{"blob":"41"},"c":"x'41'","d":"\\u0000\\u001b\\u0009",\
+                "e":{"text":"c3a9e9"},"f":-9e999}]
+                []
+                [{"column1":1},
+                {"column1":2.0},
+                {"column1":"\\"\\\\"}]
+                a,b,c,d,'@e,f,g,h
+                ,"","x,""y""\",-1,'=1+1,' -2,"'\t+3","a;=1"
+                a     b
+                ----  ----
+                漢字  1
+                \\x1b  NULL
+
+                """
+            #expect(try await node.sql(script) == Node.Ended(output: expected))
+            #expect(try await node.sql("--format", "csv", "--raw", "SELECT '=1' a") == Node.Ended(output: "a\n=1\n"))
+
+            let text = "SELECT char(1, 10, 34, 92, 127, 155, 8232, 128512) a"
+            let json = try await node.sql("--format", "json", text).output
+            #expect(
+                try JSONDecoder().decode([[String: String]].self, from: Data(json.utf8)) == [["a": plainSQLite(text)]])
+        }
+    }
+}
