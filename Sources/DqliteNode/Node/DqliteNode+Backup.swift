@@ -39,7 +39,7 @@ extension DqliteNode {
     }
 
     /// Waits until the databases of a node contain all changes that were committed before the call.
-    private static func waitForCommittedChanges(_ node: NodeState) async throws {
+    static func waitForCommittedChanges(_ node: NodeState) async throws {
         let (results, continuation) = AsyncStream.makeStream(of: Result<Void, EngineError>.self)
         let requests = Task {
             // The cluster may have no leader for a moment. A node that stops does not respond at all.

@@ -36,6 +36,8 @@ public final class DqliteNode: Service {
     let formerMembers = Mutex<[String]>([])
     /// Outlives the member, which a repair replaces.
     let watchers = LeadershipWatchers()
+    /// The state of the scheduled backups, or `nil` if there are none.
+    let backupTimer = Mutex<BackupTimer?>(nil)
 
     /// Creates a node without starting it.
     ///
@@ -225,6 +227,7 @@ public final class DqliteNode: Service {
             group.addTask { try? await member.raiseVersionWhenDue() }
             group.addTask { try? await member.scanSlowly() }
             group.addTask { try? await member.compareCopiesRegularly() }
+            group.addTask { try? await self.backUpRegularly(member) }
             await Self.shutdownOrCancellation(or: ending)
             group.cancelAll()
         }

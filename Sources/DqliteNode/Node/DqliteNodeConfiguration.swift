@@ -46,6 +46,8 @@ public struct DqliteNodeConfiguration: Sendable {
     /// A directory for log files that the node no longer needs, in the same file system as ``dataDirectory``. If `nil`,
     /// the node deletes them.
     public var logArchive: String?
+    /// The schedule for backups of all databases. By default, the node makes none.
+    public var backups = Backups()
     /// The number of the node's failure domain, which clients can request with Describe.
     public var failureDomain: UInt64 = 0
     /// Limits for clients.

@@ -59,6 +59,14 @@ extension SettingFormat where Value == UInt64 {
     }
 }
 
+extension SettingFormat where Value == String {
+    static var path: Self {
+        Self(
+            expectation: "a path", parse: { $0.isEmpty ? nil : $0 }, show: { $0.debugDescription },
+            violation: { $0.isEmpty || $0.utf8.contains(0) ? "a path that is not empty and contains no NUL" : nil })
+    }
+}
+
 extension SettingFormat where Value == Duration {
     static var duration: Self {
         Self(

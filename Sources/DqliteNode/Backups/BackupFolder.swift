@@ -1,0 +1,171 @@
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+/// The folder with the scheduled backups of one cluster, which its nodes may share. The methods block on disk I/O.
+///
+/// A node saves the databases in its own folder `incomplete-ID`, adds a list of them, and renames the folder to a
+/// ``BackupName``. A folder with such a name and a list is therefore a complete backup. The lock only avoids duplicate
+/// work, because some network file systems do not share their locks.
+struct BackupFolder: Sendable {
+    private static let list = "databases.txt"
+    /// The name of the list while the files in it are being deleted.
+    private static let deletionList = "deleting.txt"
+
+    let path: String
+    /// The folder in which this node saves the databases.
+    let incomplete: String
+    private let directory: String
+
+    init(directory: String, cluster: String, node: UInt64) {
+        self.directory = directory
+        self.path = "\(directory)/cluster-\(cluster)"
+        self.incomplete = "\(self.path)/incomplete-\(node)"
+    }
+
+    /// Returns the name of the file for a database.
+    ///
+    /// An unusual name gets a digest instead of its special characters. The file name is then short enough, is safe in
+    /// a shell, and is unique even on a file system that ignores case or Unicode form.
+    static func fileName(of database: String) -> String {
+        let plain = database.utf8.prefix(100).enumerated().map { position, byte -> UInt8 in
+            switch Unicode.Scalar(byte) {
+            case "a"..."z", "0"..."9": byte
+            case "A"..."Z": byte + 32
+            case "-", ".": position == 0 ? UInt8(ascii: "_") : byte
+            default: UInt8(ascii: "_")
+            }
+        }
+        if plain.elementsEqual(database.utf8) { return database + ".db" }
+        let digest = SHA256.hash(Array(database.utf8)).prefix(8).map(\.hexadecimal).joined()
+        return "\(String(decoding: plain, as: UTF8.self))+\(digest).db"
+    }
+
+    /// Returns the complete backups, with the oldest one first.
+    func backups() throws -> [BackupName] {
+        guard try SnapshotFiles.exists(self.path) else { return [] }
+        return try self.folders().compactMap { BackupName($0) }.sorted()
+            .filter { try SnapshotFiles.exists("\(self.path)/\($0)/\(Self.list)") }
+    }
+
+    /// Returns the names of the subfolders, without symbolic links.
+    private func folders() throws -> [String] {
+        try SnapshotFiles.textNames(in: self.path).filter { name in
+            var status = stat()
+            return lstat(self.path + "/" + name, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+        }
+    }
+
+    // MARK: Adding a backup
+
+    /// Creates the folder if necessary, and locks it.
+    ///
+    /// - Returns: A descriptor for ``unlock(_:)``, or `nil` if another node has the lock.
+    func lock() throws -> CInt? {
+        for path in [self.directory, self.path] { try Self.makeDirectory(path) }
+        let descriptor = open(self.path + "/lock", O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw Self.failure("create", self.path + "/lock") }
+        if flock(descriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK { return descriptor }
+        close(descriptor)
+        return nil
+    }
+
+    func unlock(_ descriptor: CInt) {
+        // A child process can have a duplicate of the descriptor, which would keep the lock.
+        flock(descriptor, LOCK_UN)
+        close(descriptor)
+    }
+
+    /// Creates ``incomplete``. The copies from a failed attempt stay in it until newer ones replace them.
+    func begin() throws { try Self.makeDirectory(self.incomplete) }
+
+    /// Turns ``incomplete`` into a backup of these databases, whose files must be durable.
+    func finish(as name: BackupName, databases: [String]) throws {
+        let files = databases.map(Self.fileName)
+        for other in Set(try SnapshotFiles.textNames(in: self.incomplete)).subtracting(files) {
+            try SnapshotFiles.removeTree(self.incomplete + "/" + other)
+        }
+        for file in files where try !SnapshotFiles.exists(self.incomplete + "/" + file) {
+            throw DqliteNodeError(.backup, "another program has removed \(self.incomplete)/\(file)")
+        }
+        let lines = zip(files, databases).map { "\($0)\t\(Self.escaped($1))\n" }
+        let list = self.incomplete + "/" + Self.list
+        let descriptor = try SnapshotFiles.create(list)
+        defer { close(descriptor) }
+        try SnapshotFiles.write(Array(lines.joined().utf8), to: descriptor, path: list)
+        try SnapshotFiles.sync(descriptor, path: list)
+        try SnapshotFiles.syncDirectory(self.incomplete)
+        try SnapshotFiles.rename(self.incomplete, to: "\(self.path)/\(name)")
+        for path in [self.path, self.directory] { try SnapshotFiles.syncDirectory(path) }
+    }
+
+    /// Percent-encodes control characters and the percent sign.
+    private static func escaped(_ name: String) -> String {
+        name.unicodeScalars.map { scalar in
+            scalar == "%" || scalar.properties.generalCategory == .control
+                ? String(scalar).percentEncoded : String(scalar)
+        }.joined()
+    }
+
+    // MARK: Deleting backups
+
+    /// Deletes all but the newest `count` backups, and the remains of failed attempts. Call this only after a new
+    /// backup is complete. Continues after an error, and then throws the first one.
+    func prune(keeping count: Int) throws {
+        let old = Set(try self.backups().dropLast(count).map(\.description))
+        let results = try self.folders().map { name in
+            Result {
+                let folder = self.path + "/" + name
+                if old.contains(name) {
+                    // From now on, the folder does not count as a backup, even if the node crashes.
+                    try SnapshotFiles.rename(folder + "/" + Self.list, to: folder + "/" + Self.deletionList)
+                    try SnapshotFiles.syncDirectory(folder)
+                }
+                if BackupName(name) != nil { return try Self.finishDeleting(folder) }
+                guard let match = name.wholeMatch(of: /(incomplete|abandoned)-([0-9]+)/) else { return }
+                // If the other node is still at work, it must not be able to finish with some of its files missing.
+                let abandoned = "\(self.path)/abandoned-\(match.2)"
+                if folder != abandoned {
+                    try SnapshotFiles.removeTree(abandoned)
+                    try SnapshotFiles.rename(folder, to: abandoned)
+                }
+                try SnapshotFiles.removeTree(abandoned)
+            }
+        }
+        for result in results { try result.get() }
+    }
+
+    /// Deletes the files in the deletion list of a folder, if it has one. Other files keep the folder alive.
+    private static func finishDeleting(_ folder: String) throws {
+        guard let list = try SnapshotFiles.read(folder + "/" + Self.deletionList, maximumSize: 1 << 30) else { return }
+        let listed = list.split(separator: UInt8(ascii: "\n")).map { line in
+            String(decoding: line.prefix { $0 != UInt8(ascii: "\t") }, as: UTF8.self)
+        }
+        for file in Set(try SnapshotFiles.textNames(in: folder)).intersection(listed) + [Self.deletionList] {
+            let path = folder + "/" + file
+            guard unlink(path) == 0 || errno == ENOENT else { throw Self.failure("remove", path) }
+        }
+        rmdir(folder)
+    }
+
+    private static func makeDirectory(_ path: String) throws {
+        guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw Self.failure("create", path) }
+    }
+
+    private static func failure(_ what: String, _ path: String) -> DqliteNodeError {
+        DqliteNodeError(.backup, "cannot \(what) \(path): \(lastSystemError())")
+    }
+}
+
+extension UInt8 {
+    fileprivate var hexadecimal: String { (self < 16 ? "0" : "") + String(self, radix: 16) }
+}
+
+extension String {
+    /// The text with all of its bytes percent-encoded.
+    var percentEncoded: String { self.utf8.map { "%" + $0.hexadecimal }.joined() }
+}
