@@ -36,6 +36,8 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let line = ProgressLine("Looking for the leader")
+        defer { line.end() }
         try await cancelingOnSignals { [database, path = self.file, timeout = self.stallTimeout ?? .seconds(20)] in
             let file = try PartialFile(path)
             defer { file.discard() }
@@ -44,7 +46,10 @@ struct BackupCommand: AsyncParsableCommand {
                 let pages = try await connection.query("PRAGMA page_count").decode(Int.self).collect()
                 return (connection.address, pages.first ?? 0)
             }
-            let download = Download(database: database.name, address: address, file: file)
+            line.work.report("Waiting for the node to copy the database")
+            let download = Download(database: database.name, address: address, file: file) { size in
+                line.work.report("Receiving the database", done: size, of: max(size, pages * 4096))
+            }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { try await download.run() }
                 // Allow for a disk that copies only 1 MB/s.
@@ -52,6 +57,7 @@ struct BackupCommand: AsyncParsableCommand {
                 defer { group.cancelAll() }
                 try await group.next()
             }
+            line.work.report("Checking the copy")
             try await file.finish()
         }
     }
@@ -62,13 +68,16 @@ private final class Download: Sendable {
     private let database: String
     private let address: DqliteAddress
     private let file: PartialFile
+    /// Receives the number of bytes that are saved.
+    private let report: @Sendable (Int) -> Void
     /// The time at which the last bytes were saved, or `nil` if none have arrived.
     private let progress = Mutex<ContinuousClock.Instant?>(nil)
 
-    init(database: String, address: DqliteAddress, file: PartialFile) {
+    init(database: String, address: DqliteAddress, file: PartialFile, report: @escaping @Sendable (Int) -> Void) {
         self.database = database
         self.address = address
         self.file = file
+        self.report = report
     }
 
     func run() async throws {
@@ -88,6 +97,7 @@ private final class Download: Sendable {
                     throw DqliteError(.cancelled, message: "\(error)")
                 }
                 size += part.count
+                self.report(size)
                 self.progress.withLock { $0 = .now }
             }
         } catch {

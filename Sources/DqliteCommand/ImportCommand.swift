@@ -31,6 +31,9 @@ struct ImportCommand: AsyncParsableCommand {
             configuration: DqliteNodeConfiguration(
                 address: .hostname("127.0.0.1", port: 0), dataDirectory: self.dataDir),
             logger: Logger(label: "dqlite"))
-        try await cancelingOnSignals { [name, file] in try await node.importDatabase(name, from: file) }
+        let line = ProgressLine("Opening the database")
+        defer { line.end() }
+        try await cancelingOnSignals { [name, file] in try await node.importDatabase(name, from: file, work: line.work)
+        }
     }
 }

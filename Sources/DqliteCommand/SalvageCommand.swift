@@ -22,7 +22,11 @@ struct SalvageCommand: ParsableCommand {
     var outputDir: String
 
     func run() throws {
-        let salvage = try DirectorySalvage(dataDirectory: self.dataDir, output: self.outputDir) { print($0) }
+        let line = ProgressLine("Reading the log")
+        defer { line.end() }
+        let salvage = try DirectorySalvage(dataDirectory: self.dataDir, output: self.outputDir, work: line.work) {
+            line.print($0)
+        }
         if salvage.hasLoss { throw ExitCode(2) }
     }
 }

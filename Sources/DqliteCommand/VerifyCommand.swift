@@ -26,14 +26,20 @@ struct VerifyCommand: AsyncParsableCommand {
 
     func run() async throws {
         if let dataDir { return try self.verify(directory: dataDir) }
+        let line = ProgressLine("Waiting for the members to read their files")
+        defer { line.end() }
         let result = try await ClusterVerification(members: self.members.flatMap(\.list).map(\.description))
+        line.end()
         for problem in result.problems { print(problem) }
         guard result.problems.isEmpty else { throw ExitCode.failure }
         print(result.summary)
     }
 
     private func verify(directory: String) throws {
-        let result = try DirectoryVerification(dataDirectory: directory)
+        let line = ProgressLine("Reading the log")
+        defer { line.end() }
+        let result = try DirectoryVerification(dataDirectory: directory, work: line.work)
+        line.end()
         for problem in result.problems { print(problem) }
         for note in result.notes { print("note: \(note)") }
         guard result.problems.isEmpty else { throw ExitCode.failure }

@@ -21,13 +21,14 @@ extension DqliteNode {
     /// - Parameters:
     ///   - name: The name of the database.
     ///   - file: The path of a SQLite database, which does not change.
-    package func importDatabase(_ name: String, from file: String) async throws {
+    package func importDatabase(_ name: String, from file: String, work: WorkProgress = WorkProgress()) async throws {
         try self.checkNotRun()
         try await Self.interruptible { [configuration = self.configuration] interruption in
             do {
                 try Engine.checkFileName(name)
-                try DatabaseImport(name: name, file: file, configuration: configuration, interruption: interruption)
-                    .run()
+                try DatabaseImport(
+                    name: name, file: file, configuration: configuration, interruption: interruption, work: work
+                ).run()
             } catch let error as EngineError {
                 throw DqliteNodeError(.engine, error.message)
             } catch let error as LogError {
@@ -45,6 +46,7 @@ private struct DatabaseImport {
     let file: String
     let configuration: DqliteNodeConfiguration
     let interruption: PlainDatabase.Interruption
+    let work: WorkProgress
 
     /// A checked file in the format of a node.
     private typealias Copy = (path: String, digest: UInt64)
@@ -142,12 +144,18 @@ private struct DatabaseImport {
         do {
             try SnapshotFiles.syncDirectory(directory.path)
             var copy: Copy = (directory.importing + "/copy", 0)
+            // SQLite reports no progress, but it creates the copy only after the check.
+            self.work.follow { [path = copy.path, total = PlainDatabase.size(ofFile: self.file) ?? 0] in
+                PlainDatabase.size(ofFile: path).map { .init(title: "Copying the database", done: $0, total: total) }
+                    ?? .init(title: "Checking the database")
+            }
             do throws(EngineError) {
                 copy.digest = try PlainDatabase.convert(self.file, to: copy.path, interruption: self.interruption)
             } catch {
                 throw DqliteNodeError(.engine, "cannot import \(self.file): \(error.message)")
             }
             if self.interruption.isRequested { throw CancellationError() }
+            self.work.report("Writing the data directory")
             try body(copy)
         } catch {
             try? empty()

@@ -37,11 +37,14 @@ package struct DirectorySalvage {
     /// - Parameters:
     ///   - output: A directory that is new or empty.
     ///   - report: Receives each line of the report.
-    package init(dataDirectory path: String, output: String, report: @escaping (String) -> Void) throws {
+    package init(
+        dataDirectory path: String, output: String, work: WorkProgress = WorkProgress(),
+        report: @escaping (String) -> Void
+    ) throws {
         self.report = { report($0.printable) }
         let directory = try DataDirectory(examining: path)
         defer { withExtendedLifetime(directory) {} }
-        let sources = try Self.sources(in: directory)
+        let sources = try Self.sources(in: directory, work: work)
         guard !sources.isEmpty else { throw DqliteNodeError(.dataDirectory, "\(path) contains no database") }
         try Self.prepare(output, outside: path)
         for (position, data) in sources.enumerated() {
@@ -58,16 +61,16 @@ package struct DirectorySalvage {
     }
 
     /// Returns the current data, and the data that the node has moved aside, as far as they contain databases.
-    private static func sources(in directory: DataDirectory) throws -> [StoredData] {
+    private static func sources(in directory: DataDirectory, work: WorkProgress) throws -> [StoredData] {
         // If the node has stopped while it was moving its files aside, each part is in one of two places.
         func path(of part: String) -> String {
             let moved = directory.moving + "/" + part
             return (try? SnapshotFiles.exists(moved)) == true ? moved : directory.path + "/" + part
         }
-        var sources = [try StoredData(path: path, directory: directory)]
+        var sources = [try StoredData(path: path, directory: directory, work: work)]
         if directory.isRepairing {
             let aside = try DataDirectory(reading: directory.damaged)
-            sources.append(try StoredData(path: { aside.path + "/" + $0 }, directory: aside))
+            sources.append(try StoredData(path: { aside.path + "/" + $0 }, directory: aside, work: work))
         }
         return sources.filter { !$0.databases.isEmpty }
     }
@@ -166,8 +169,10 @@ package struct DirectorySalvage {
         let (image, isLost) = try database.write(plan.checksums, to: copy)
         let lostPages = isLost.count { $0 }
         var losses: [String] = []
+        data.work.report("Checking \(name.debugDescription)")
         let isExact = lostPages == 0 && (try? PlainDatabase.check(copy, interruption: .init())) != nil
         if !isExact {
+            data.work.report("Saving the intact rows of \(name.debugDescription)")
             do throws(EngineError) {
                 losses = try RowSalvage.copy(image, isLost: isLost, isVerified: plan.isVerified, to: rebuilt)
                 try PlainDatabase.check(rebuilt, interruption: .init())

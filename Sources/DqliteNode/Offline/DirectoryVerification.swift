@@ -23,11 +23,11 @@ package struct DirectoryVerification: Sendable {
     /// Checks a directory without changing it. Blocks on disk I/O.
     ///
     /// - Throws: An error if the directory is in use, or does not contain the files of a node.
-    package init(dataDirectory path: String) throws {
+    package init(dataDirectory path: String, work: WorkProgress = WorkProgress()) throws {
         let directory = try DataDirectory(examining: path)
         defer { withExtendedLifetime(directory) {} }
         self.checkIdentity(of: directory)
-        let data = try StoredData(path: { path + "/" + $0 }, directory: directory)
+        let data = try StoredData(path: { path + "/" + $0 }, directory: directory, work: work)
         // If the node was killed during its first start, it may have no log yet.
         if try SnapshotFiles.exists(directory.log) || !data.files.isEmpty {
             self.problems += data.log.problems.map { data.describe($0) }
@@ -106,6 +106,7 @@ package struct DirectoryVerification: Sendable {
             (path, temporary) = (folder + "/copy", folder)
             _ = try database.write(database.found.applying(redo), to: path)
         }
+        database.data.work.report("Checking \(database.key.name.debugDescription)")
         do throws(EngineError) {
             try PlainDatabase.check(path, interruption: PlainDatabase.Interruption())
             self.notes.append(

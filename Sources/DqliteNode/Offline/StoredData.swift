@@ -20,6 +20,8 @@ struct StoredData {
     }
 
     let log: LogRemains
+    /// Receives the progress of all work with this data.
+    let work: WorkProgress
     let logPath: String
     private(set) var databasesPath: String
     let checksumsPath: String
@@ -35,7 +37,8 @@ struct StoredData {
     /// - Parameters:
     ///   - path: Returns the path of `log`, `databases`, or `checksums`.
     ///   - directory: The directory in which to look for an interrupted installation.
-    init(path: (String) -> String, directory: DataDirectory) throws {
+    init(path: (String) -> String, directory: DataDirectory, work: WorkProgress = WorkProgress()) throws {
+        self.work = work
         (self.logPath, self.databasesPath, self.checksumsPath) = (path("log"), path("databases"), path("checksums"))
         self.log = try LogRemains(directory: self.logPath)
         self.checkpoints = self.log.checkpoints

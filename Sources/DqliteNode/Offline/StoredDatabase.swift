@@ -57,7 +57,17 @@ struct StoredDatabase {
         let stated = file?.page(1).map(PageFile.pageCount) ?? 0
         let count = stated > 0 && stated <= available ? stated : available
         self.missingPages = max(0, stated - available)
-        self.found = PageChecksums(values: (0..<count).map { Self.checksum(of: $0 + 1, in: file) })
+        self.found = PageChecksums(
+            values: (0..<count).map { position in
+                Self.report("Reading", key, page: position, of: count, to: data.work)
+                return Self.checksum(of: position + 1, in: file)
+            })
+    }
+
+    private static func report(_ verb: String, _ key: DatabaseKey, page: Int, of count: Int, to work: WorkProgress) {
+        guard page.isMultiple(of: 256) || page == count - 1 else { return }
+        work.report(
+            "\(verb) \(key.name.debugDescription)", done: (page + 1) * PageFile.pageSize, of: count * PageFile.pageSize)
     }
 
     private static func checksum(of number: Int, in file: PageFile?) -> UInt32 {
@@ -116,6 +126,7 @@ struct StoredDatabase {
             isLost[number - 1] = false
         }
         for position in isLost.indices {
+            Self.report("Copying", self.key, page: position, of: isLost.count, to: self.data.work)
             if let page = self.file?.page(position + 1) { try offer(position + 1, page) }
         }
         for change in self.changes.reversed() where change.pages.contains(where: { needs(Int($0.number), $0.checksum) })

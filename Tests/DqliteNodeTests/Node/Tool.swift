@@ -4,7 +4,7 @@ import Testing
 
 /// The program `dqlite` from the same build as the tests.
 enum Tool {
-    private static let url: URL = {
+    static let url: URL = {
         // The program is next to the test bundle or in a parent directory.
         var directory = URL(fileURLWithPath: CommandLine.arguments[0]).deletingLastPathComponent()
         for _ in 0..<4 {
