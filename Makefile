@@ -1,6 +1,6 @@
 # Each target installs the packages that it needs, or prints what to install. `make help` shows the text after `##`.
 .PHONY: help demo example service test test-long lint format generate check-schema simulate torture crash-test
-.PHONY: check-api compare-queries fuzz interop benchmark install-c test-c
+.PHONY: check-api compare-queries fuzz interop benchmark install install-c test-c
 
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
@@ -20,6 +20,10 @@ example: ## Run a program with typed queries while the leaders of its cluster fa
 service: ## Run three copies of a web service, and kill their leaders under HTTP load
 	@scripts/install-dependencies sqlite
 	@scripts/service
+
+# DESTDIR is optional. PROGRAM=PATH installs a program that is already built.
+install: ## Install the program dqlite with shell completions (PREFIX=/usr/local)
+	@scripts/install "$(or $(PREFIX),/usr/local)" "$(PROGRAM)"
 
 # DESTDIR, LIBDIR, CC, CPPFLAGS, CFLAGS, and LDFLAGS are optional.
 install-c: ## Install the client library for C, without Swift (PREFIX=/usr/local)

@@ -47,7 +47,8 @@ import Testing
     }
 
     @Test func manifestHasValidSettings() throws {
-        let text = try String(contentsOf: Self.root.appending(path: "docs/kubernetes.md"), encoding: .utf8)
+        let manifest = Self.root.appending(path: "Examples/Deployment/kubernetes.yaml")
+        let text = try String(contentsOf: manifest, encoding: .utf8)
         for address in ["10.0.0.1", "fd00::1"] {
             var variables = ["DQLITE_SECRET": "0123456789abcdef\n"]
             for match in text.matches(of: /name: (DQLITE_\w+), value: "(.*)"/) {

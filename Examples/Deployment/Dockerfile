@@ -1,0 +1,26 @@
+# Build this in the root of the repository: docker build -f Examples/Deployment/Dockerfile -t dqlite .
+#
+# Debian replaces the versions of its packages with security updates, so they are not pinned.
+# hadolint global ignore=DL3008
+
+FROM swift:6.3-bookworm AS build
+WORKDIR /source
+COPY . .
+RUN scripts/install /opt/dqlite
+
+FROM debian:bookworm-slim
+# The shell of "dqlite sql" loads libedit.
+RUN apt-get update \
+    && apt-get install -y --no-install-recommends libedit2 libsqlite3-0 libstdc++6 \
+    && rm -rf /var/lib/apt/lists/* \
+    && groupadd --gid 10001 dqlite \
+    && useradd --uid 10001 --gid 10001 --no-create-home --shell /usr/sbin/nologin dqlite \
+    && install -d -o dqlite -g dqlite -m 700 /var/lib/dqlite /var/backups/dqlite
+COPY --from=build /opt/dqlite/bin/dqlite /usr/local/bin/dqlite
+# Kubernetes can check only a numeric user for runAsNonRoot.
+USER 10001:10001
+ENV DQLITE_DATA=/var/lib/dqlite/data
+VOLUME /var/lib/dqlite
+EXPOSE 9001 8080
+ENTRYPOINT ["dqlite"]
+CMD ["node"]

@@ -1,0 +1,55 @@
+import Foundation
+import Testing
+
+@testable import DqliteNode
+
+/// Tests the installation of the program, and the settings in `Examples/Deployment`.
+@Suite(.timeLimit(.minutes(2)))
+struct DeploymentTests {
+    private static let root = URL(filePath: #filePath + "/../../../..").standardized
+
+    private static func install(_ program: String, in path: String) throws -> Int32 {
+        let process = Process()
+        process.executableURL = Self.root.appending(path: "scripts/install")
+        process.arguments = ["/my tools", program]
+        process.environment = ProcessInfo.processInfo.environment.merging(["DESTDIR": path]) { $1 }
+        (process.standardOutput, process.standardError) = (FileHandle.nullDevice, FileHandle.nullDevice)
+        try process.run()
+        process.waitUntilExit()
+        return process.terminationStatus
+    }
+
+    @Test func scriptInstallsTheProgramWithCompletions() throws {
+        try withTemporaryDirectory { path in
+            let files = FileManager.default
+            #expect(try Self.install(path + "/missing", in: path) != 0)
+            #expect(try files.contentsOfDirectory(atPath: path) == [])
+            #expect(try Self.install(Tool.url.path, in: path) == 0)
+            let program = Tool.url.resolvingSymlinksInPath().path
+            #expect(files.contentsEqual(atPath: path + "/my tools/bin/dqlite", andPath: program))
+            #expect(files.isExecutableFile(atPath: path + "/my tools/bin/dqlite"))
+            for (file, mark) in [
+                ("bash-completion/completions/dqlite", "complete -o"),
+                ("zsh/site-functions/_dqlite", "#compdef dqlite"),
+                ("fish/vendor_completions.d/dqlite.fish", "complete -c 'dqlite'"),
+            ] {
+                let text = try String(contentsOfFile: path + "/my tools/share/" + file, encoding: .utf8)
+                #expect(text.contains(mark) && text.contains("backup-dir"), "\(file)")
+            }
+        }
+    }
+
+    @Test func unitHasValidSettings() throws {
+        let folder = Self.root.appending(path: "Examples/Deployment")
+        let unit = try String(contentsOf: folder.appending(path: "dqlite.service"), encoding: .utf8)
+        var flags = Dictionary(
+            uniqueKeysWithValues: unit.matches(of: /\s--([a-z-]+) (\S+)/).map { (String($0.1), [String($0.2)]) })
+        #expect(Set(flags.keys).isSubset(of: Setting.all.map(\.name)))
+        flags["settings-file"] = [folder.appending(path: "settings").path]
+        flags["secret-file"] = nil
+        let settings = try NodeSettings.program(flags: flags, variables: [:])
+        try settings.node.validate()
+        let backups = try #require(settings.node.backups.directory)
+        #expect(unit.contains("\nReadWritePaths=-\(backups)\n") && settings.warnings.isEmpty)
+    }
+}
