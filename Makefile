@@ -30,7 +30,7 @@ install-c: ## Install the client library for C, without Swift (PREFIX=/usr/local
 	@scripts/install-c "$(or $(PREFIX),/usr/local)"
 
 test: ## Build everything and run all tests
-	@scripts/install-dependencies sqlite protobuf $(if $(filter Linux,$(shell uname)),c-dqlite shell)
+	@scripts/install-dependencies sqlite sqlite-shell protobuf $(if $(filter Linux,$(shell uname)),c-dqlite shell)
 	@scripts/test
 
 test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=30)

@@ -1222,6 +1222,141 @@ void   dqlite__servers_response__free_unpacked
   assert(message->base.descriptor == &dqlite__servers_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__node_report__init
+                     (Dqlite__NodeReport         *message)
+{
+  static const Dqlite__NodeReport init_value = DQLITE__NODE_REPORT__INIT;
+  *message = init_value;
+}
+size_t dqlite__node_report__get_packed_size
+                     (const Dqlite__NodeReport *message)
+{
+  assert(message->base.descriptor == &dqlite__node_report__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__node_report__pack
+                     (const Dqlite__NodeReport *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__node_report__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__node_report__pack_to_buffer
+                     (const Dqlite__NodeReport *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__node_report__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__NodeReport *
+       dqlite__node_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__NodeReport *)
+     protobuf_c_message_unpack (&dqlite__node_report__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__node_report__free_unpacked
+                     (Dqlite__NodeReport *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__node_report__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__member_report__init
+                     (Dqlite__MemberReport         *message)
+{
+  static const Dqlite__MemberReport init_value = DQLITE__MEMBER_REPORT__INIT;
+  *message = init_value;
+}
+size_t dqlite__member_report__get_packed_size
+                     (const Dqlite__MemberReport *message)
+{
+  assert(message->base.descriptor == &dqlite__member_report__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__member_report__pack
+                     (const Dqlite__MemberReport *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__member_report__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__member_report__pack_to_buffer
+                     (const Dqlite__MemberReport *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__member_report__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__MemberReport *
+       dqlite__member_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__MemberReport *)
+     protobuf_c_message_unpack (&dqlite__member_report__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__member_report__free_unpacked
+                     (Dqlite__MemberReport *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__member_report__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__database_report__init
+                     (Dqlite__DatabaseReport         *message)
+{
+  static const Dqlite__DatabaseReport init_value = DQLITE__DATABASE_REPORT__INIT;
+  *message = init_value;
+}
+size_t dqlite__database_report__get_packed_size
+                     (const Dqlite__DatabaseReport *message)
+{
+  assert(message->base.descriptor == &dqlite__database_report__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__database_report__pack
+                     (const Dqlite__DatabaseReport *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__database_report__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__database_report__pack_to_buffer
+                     (const Dqlite__DatabaseReport *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__database_report__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__DatabaseReport *
+       dqlite__database_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__DatabaseReport *)
+     protobuf_c_message_unpack (&dqlite__database_report__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__database_report__free_unpacked
+                     (Dqlite__DatabaseReport *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__database_report__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__copy_report__init
                      (Dqlite__CopyReport         *message)
 {
@@ -2348,7 +2483,7 @@ const ProtobufCMessageDescriptor dqlite__add_request__descriptor =
   (ProtobufCMessageInit) dqlite__add_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__assign_request__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__assign_request__field_descriptors[4] =
 {
   {
     "server_id",
@@ -2374,15 +2509,41 @@ static const ProtobufCFieldDescriptor dqlite__assign_request__field_descriptors[
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "automatic",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__AssignRequest, automatic),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "accepts_same_role",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__AssignRequest, accepts_same_role),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__assign_request__field_indices_by_name[] = {
+  3,   /* field[3] = accepts_same_role */
+  2,   /* field[2] = automatic */
   1,   /* field[1] = role */
   0,   /* field[0] = server_id */
 };
 static const ProtobufCIntRange dqlite__assign_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor dqlite__assign_request__descriptor =
 {
@@ -2392,7 +2553,7 @@ const ProtobufCMessageDescriptor dqlite__assign_request__descriptor =
   "Dqlite__AssignRequest",
   "dqlite",
   sizeof(Dqlite__AssignRequest),
-  2,
+  4,
   dqlite__assign_request__field_descriptors,
   dqlite__assign_request__field_indices_by_name,
   1,  dqlite__assign_request__number_ranges,
@@ -2513,7 +2674,7 @@ const ProtobufCMessageDescriptor dqlite__delete_database_request__descriptor =
   (ProtobufCMessageInit) dqlite__delete_database_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[6] =
+static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[7] =
 {
   {
     "format",
@@ -2587,6 +2748,18 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "reports_status",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ClusterRequest, reports_status),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__cluster_request__field_indices_by_name[] = {
   3,   /* field[3] = copy_index */
@@ -2595,11 +2768,12 @@ static const unsigned dqlite__cluster_request__field_indices_by_name[] = {
   1,   /* field[1] = raise_version */
   4,   /* field[4] = reads_pages */
   2,   /* field[2] = reports_copy */
+  6,   /* field[6] = reports_status */
 };
 static const ProtobufCIntRange dqlite__cluster_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
 {
@@ -2609,7 +2783,7 @@ const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
   "Dqlite__ClusterRequest",
   "dqlite",
   sizeof(Dqlite__ClusterRequest),
-  6,
+  7,
   dqlite__cluster_request__field_descriptors,
   dqlite__cluster_request__field_indices_by_name,
   1,  dqlite__cluster_request__number_ranges,
@@ -3011,7 +3185,7 @@ const ProtobufCMessageDescriptor dqlite__server__descriptor =
   (ProtobufCMessageInit) dqlite__server__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[6] =
 {
   {
     "servers",
@@ -3073,18 +3247,31 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "reports",
+    6,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__ServersResponse, n_reports),
+    offsetof(Dqlite__ServersResponse, reports),
+    &dqlite__node_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__servers_response__field_indices_by_name[] = {
   2,   /* field[2] = copies */
   4,   /* field[4] = databases */
   3,   /* field[3] = lists_databases */
+  5,   /* field[5] = reports */
   0,   /* field[0] = servers */
   1,   /* field[1] = version */
 };
 static const ProtobufCIntRange dqlite__servers_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
 {
@@ -3094,11 +3281,502 @@ const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
   "Dqlite__ServersResponse",
   "dqlite",
   sizeof(Dqlite__ServersResponse),
-  5,
+  6,
   dqlite__servers_response__field_descriptors,
   dqlite__servers_response__field_indices_by_name,
   1,  dqlite__servers_response__number_ranges,
   (ProtobufCMessageInit) dqlite__servers_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[19] =
+{
+  {
+    "server_id",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, server_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "address",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, address),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_number",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, cluster_number),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_version",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, cluster_version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "program_version",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, program_version),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "term",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, term),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "leader_id",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, leader_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "serving",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, serving),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "commit_index",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, commit_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "applied_index",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, applied_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "members",
+    11,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__NodeReport, n_members),
+    offsetof(Dqlite__NodeReport, members),
+    &dqlite__member_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "problem",
+    12,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, problem),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "disk_free",
+    13,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, disk_free),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "disk_size",
+    14,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, disk_size),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "log_size",
+    15,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, log_size),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "databases",
+    16,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__NodeReport, n_databases),
+    offsetof(Dqlite__NodeReport, databases),
+    &dqlite__database_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "backup_age_ms",
+    17,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, backup_age_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "failure_domain",
+    18,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, failure_domain),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "weight",
+    19,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, weight),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__node_report__field_indices_by_name[] = {
+  1,   /* field[1] = address */
+  9,   /* field[9] = applied_index */
+  16,   /* field[16] = backup_age_ms */
+  2,   /* field[2] = cluster_number */
+  3,   /* field[3] = cluster_version */
+  8,   /* field[8] = commit_index */
+  15,   /* field[15] = databases */
+  12,   /* field[12] = disk_free */
+  13,   /* field[13] = disk_size */
+  17,   /* field[17] = failure_domain */
+  6,   /* field[6] = leader_id */
+  14,   /* field[14] = log_size */
+  10,   /* field[10] = members */
+  11,   /* field[11] = problem */
+  4,   /* field[4] = program_version */
+  0,   /* field[0] = server_id */
+  7,   /* field[7] = serving */
+  5,   /* field[5] = term */
+  18,   /* field[18] = weight */
+};
+static const ProtobufCIntRange dqlite__node_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 19 }
+};
+const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.NodeReport",
+  "NodeReport",
+  "Dqlite__NodeReport",
+  "dqlite",
+  sizeof(Dqlite__NodeReport),
+  19,
+  dqlite__node_report__field_descriptors,
+  dqlite__node_report__field_indices_by_name,
+  1,  dqlite__node_report__number_ranges,
+  (ProtobufCMessageInit) dqlite__node_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__member_report__field_descriptors[11] =
+{
+  {
+    "server_id",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, server_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "address",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, address),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "role",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_ENUM,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, role),
+    &dqlite__server_role__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "awaits_vote",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, awaits_vote),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "automatic",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, automatic),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "follows",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, follows),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "lag",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, lag),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "silence_ms",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, silence_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "needs_snapshot",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, needs_snapshot),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "damaged",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, damaged),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "connection_error",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, connection_error),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__member_report__field_indices_by_name[] = {
+  1,   /* field[1] = address */
+  4,   /* field[4] = automatic */
+  3,   /* field[3] = awaits_vote */
+  10,   /* field[10] = connection_error */
+  9,   /* field[9] = damaged */
+  5,   /* field[5] = follows */
+  6,   /* field[6] = lag */
+  8,   /* field[8] = needs_snapshot */
+  2,   /* field[2] = role */
+  0,   /* field[0] = server_id */
+  7,   /* field[7] = silence_ms */
+};
+static const ProtobufCIntRange dqlite__member_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 11 }
+};
+const ProtobufCMessageDescriptor dqlite__member_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.MemberReport",
+  "MemberReport",
+  "Dqlite__MemberReport",
+  "dqlite",
+  sizeof(Dqlite__MemberReport),
+  11,
+  dqlite__member_report__field_descriptors,
+  dqlite__member_report__field_indices_by_name,
+  1,  dqlite__member_report__number_ranges,
+  (ProtobufCMessageInit) dqlite__member_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__database_report__field_descriptors[2] =
+{
+  {
+    "name",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseReport, name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "file_size",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseReport, file_size),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__database_report__field_indices_by_name[] = {
+  1,   /* field[1] = file_size */
+  0,   /* field[0] = name */
+};
+static const ProtobufCIntRange dqlite__database_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__database_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.DatabaseReport",
+  "DatabaseReport",
+  "Dqlite__DatabaseReport",
+  "dqlite",
+  sizeof(Dqlite__DatabaseReport),
+  2,
+  dqlite__database_report__field_descriptors,
+  dqlite__database_report__field_indices_by_name,
+  1,  dqlite__database_report__number_ranges,
+  (ProtobufCMessageInit) dqlite__database_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__copy_report__field_descriptors[4] =

@@ -1087,6 +1087,51 @@ void   dqlite__versioned_configuration__free_unpacked
   assert(message->base.descriptor == &dqlite__versioned_configuration__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__versioned_member__init
+                     (Dqlite__VersionedMember         *message)
+{
+  static const Dqlite__VersionedMember init_value = DQLITE__VERSIONED_MEMBER__INIT;
+  *message = init_value;
+}
+size_t dqlite__versioned_member__get_packed_size
+                     (const Dqlite__VersionedMember *message)
+{
+  assert(message->base.descriptor == &dqlite__versioned_member__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__versioned_member__pack
+                     (const Dqlite__VersionedMember *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__versioned_member__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__versioned_member__pack_to_buffer
+                     (const Dqlite__VersionedMember *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__versioned_member__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__VersionedMember *
+       dqlite__versioned_member__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__VersionedMember *)
+     protobuf_c_message_unpack (&dqlite__versioned_member__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__versioned_member__free_unpacked
+                     (Dqlite__VersionedMember *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__versioned_member__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__raft_server__init
                      (Dqlite__RaftServer         *message)
 {
@@ -2707,7 +2752,7 @@ static const ProtobufCFieldDescriptor dqlite__versioned_configuration__field_des
     PROTOBUF_C_TYPE_MESSAGE,
     offsetof(Dqlite__VersionedConfiguration, n_members),
     offsetof(Dqlite__VersionedConfiguration, members),
-    &dqlite__cluster_member__descriptor,
+    &dqlite__versioned_member__descriptor,
     NULL,
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
@@ -2737,6 +2782,96 @@ const ProtobufCMessageDescriptor dqlite__versioned_configuration__descriptor =
   dqlite__versioned_configuration__field_indices_by_name,
   1,  dqlite__versioned_configuration__number_ranges,
   (ProtobufCMessageInit) dqlite__versioned_configuration__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__versioned_member__field_descriptors[5] =
+{
+  {
+    "server_id",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VersionedMember, server_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "address",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VersionedMember, address),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "role",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_ENUM,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VersionedMember, role),
+    &dqlite__raft_role__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "directory_id",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VersionedMember, directory_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "flags",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VersionedMember, flags),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__versioned_member__field_indices_by_name[] = {
+  1,   /* field[1] = address */
+  3,   /* field[3] = directory_id */
+  4,   /* field[4] = flags */
+  2,   /* field[2] = role */
+  0,   /* field[0] = server_id */
+};
+static const ProtobufCIntRange dqlite__versioned_member__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor dqlite__versioned_member__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.VersionedMember",
+  "VersionedMember",
+  "Dqlite__VersionedMember",
+  "dqlite",
+  sizeof(Dqlite__VersionedMember),
+  5,
+  dqlite__versioned_member__field_descriptors,
+  dqlite__versioned_member__field_indices_by_name,
+  1,  dqlite__versioned_member__number_ranges,
+  (ProtobufCMessageInit) dqlite__versioned_member__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__raft_server__field_descriptors[3] =

@@ -117,6 +117,9 @@ public final class DqliteDatabase: Service {
     /// The status of the node, or `nil` if it is not running.
     public var status: DqliteNode.Status? { self.node.status }
 
+    /// Shows and changes the members of the cluster, as `dqlite status` and `dqlite member` do.
+    public var cluster: DqliteCluster { self.client.cluster }
+
     /// Returns a stream of the current leadership and every later change. See ``DqliteNode/leadershipChanges()``.
     ///
     /// - Throws: ``DqliteNodeError/Code/stopped`` if the node is not running; see ``waitUntilReady()``.

@@ -9,7 +9,7 @@ extension Configuration {
         case newerVersion(ClusterVersion)
         /// The role of a server is not 0, 1, or 2.
         case unknownRole(UInt8)
-        /// A flag is not 0 or 1.
+        /// The flags of a server contain one that the version lacks.
         case invalidFlag(UInt8)
         /// An address is not UTF-8.
         case invalidAddress
@@ -20,8 +20,8 @@ extension Configuration {
     /// Returns the data of a configuration entry.
     ///
     /// It consists of the version, the time and the number of the cluster ID, the number of servers, and for each
-    /// server its ID, its null-terminated address, its role, its directory, and whether it is waiting to become a voter
-    /// again. Fields are not aligned. Zeros pad the data to a multiple of 8 bytes.
+    /// server its ID, its null-terminated address, its role, its directory, and its flags.
+    /// Fields are not aligned. Zeros pad the data to a multiple of 8 bytes.
     public func encoded() -> [UInt8] {
         var bytes: [UInt8] = [self.version.rawValue]
         Self.append(self.cluster?.created ?? 0, to: &bytes)
@@ -33,7 +33,8 @@ extension Configuration {
             bytes.append(0)
             bytes.append(server.role.rawValue)
             Self.append(server.directory?.rawValue ?? 0, to: &bytes)
-            bytes.append(server.awaitsVote ? 1 : 0)
+            let isAutomatic = server.isAutomatic && self.version >= .automaticRoles
+            bytes.append((server.awaitsVote ? 1 : 0) | (isAutomatic ? 2 : 0))
         }
         bytes.append(contentsOf: repeatElement(0, count: (8 - bytes.count % 8) % 8))
         return bytes
@@ -62,11 +63,11 @@ extension Configuration {
             guard let role = Role(rawValue: number) else { throw .unknownRole(number) }
             let directory = try Self.popWord(from: &rest)
             guard let flag = rest.popFirst() else { throw .truncated }
-            guard flag <= 1 else { throw .invalidFlag(flag) }
+            guard flag <= (version >= .automaticRoles ? 3 : 1) else { throw .invalidFlag(flag) }
             var server = Server(
                 id: id, address: address, role: role, directory: directory == 0 ? nil : DirectoryID(rawValue: directory)
             )
-            server.awaitsVote = flag == 1
+            (server.awaitsVote, server.isAutomatic) = (flag & 1 != 0, flag & 2 != 0)
             servers.append(server)
         }
         self.init(cluster: cluster.number == 0 ? nil : cluster, servers: servers, version: version)

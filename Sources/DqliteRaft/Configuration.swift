@@ -20,9 +20,16 @@ public struct Configuration: Hashable, Sendable {
         /// The data directory to which the member is bound, or `nil` until a new member becomes a voter. The member's
         /// vote counts only if it comes from this directory.
         public var directory: DirectoryID?
-        /// Whether the member was a voter and lost this role together with its data. The leader makes it a voter again
-        /// once it has caught up.
+        /// Whether the leader makes the member a voter once it has caught up, because it has lost its vote together
+        /// with its data, or replaces an absent voter.
         public var awaitsVote = false
+        /// Whether the cluster may change the role. Otherwise, a client manages it. Version 2 does not store this.
+        package var isAutomatic = false
+
+        /// Whether the member is a voter, or is about to become one.
+        package var hasSeat: Bool { self.role == .voter || self.awaitsVote }
+        /// Whether the member may replace an absent voter.
+        package var canTakeSeat: Bool { self.role == .standBy && self.isAutomatic && !self.awaitsVote }
 
         public init(id: NodeID, address: String, role: Role, directory: DirectoryID? = nil) {
             self.id = id
@@ -54,6 +61,13 @@ public struct Configuration: Hashable, Sendable {
 
     /// The IDs of all voters.
     public var voters: [NodeID] { self.servers.lazy.filter { $0.role == .voter }.map(\.id) }
+
+    /// This configuration for a new cluster, whose roles no client has assigned.
+    package var withAutomaticRoles: Configuration {
+        var changed = self
+        for position in self.servers.indices { changed.servers[position].isAutomatic = self.version >= .automaticRoles }
+        return changed
+    }
 
     /// Returns `true` if a node is a voter.
     public func isVoter(_ id: NodeID) -> Bool { self[id]?.role == .voter }

@@ -71,6 +71,8 @@ struct Transfer: Sendable {
 /// A member that catches up with the log before it becomes a voter (thesis 4.2.1).
 struct Promotion: Sendable {
     var server: NodeID
+    /// The change to append once the member has caught up.
+    var change: ConfigurationChange
     /// The index of the last entry that the member needs to finish the current round.
     var roundEnd: LogIndex
     var round = 1

@@ -46,7 +46,10 @@ extension Raft {
                 && !self.needsDisk(peer)
         }
         if let returning {
-            self.leadership?.promotion = Promotion(server: returning.id, roundEnd: self.log.lastIndex)
+            let isAutomatic = self.configuration[returning.id]?.isAutomatic == true
+            self.leadership?.promotion = Promotion(
+                server: returning.id, change: .place(returning.id, .voter, isAutomatic: isAutomatic),
+                roundEnd: self.log.lastIndex)
             self.continuePromotion()
         }
     }

@@ -6,9 +6,22 @@ public enum ConfigurationChange: Hashable, Sendable {
     case move(NodeID, address: String)
     /// Changes the role of a member. A future voter must catch up with the log first.
     case assign(NodeID, Configuration.Role)
+    /// Like ``assign(_:_:)``, but also accepts the member's current role, and can let the cluster change it later.
+    case place(NodeID, Configuration.Role, isAutomatic: Bool)
+    /// Makes a voter a standby, and lets a standby await its vote. Only one vote changes, and any later leader
+    /// completes the replacement. Both roles must be automatic.
+    case replace(NodeID, with: NodeID)
     case remove(NodeID)
     /// Raises the version, unless the cluster has other members than those that are known to support it.
     case raise(ClusterVersion, supportedBy: Set<NodeID>)
+
+    /// The member that gets the role of a voter, or `nil` if there is none.
+    var newVoter: NodeID? {
+        switch self {
+        case .assign(let id, .voter), .place(let id, .voter, _): id
+        default: nil
+        }
+    }
 }
 
 /// Configuration changes, one member at a time (thesis 4.1 to 4.3).
@@ -40,8 +53,8 @@ extension Raft {
             throw .changeInProgress
         }
         let changed = try self.configuration.applying(change)
-        if case .assign(let id, .voter) = change, !self.hasCaughtUp(id) {
-            self.leadership?.promotion = Promotion(server: id, roundEnd: self.log.lastIndex)
+        if let id = change.newVoter, !self.configuration.isVoter(id), !self.hasCaughtUp(id) {
+            self.leadership?.promotion = Promotion(server: id, change: change, roundEnd: self.log.lastIndex)
             self.updatePeers()
             return nil
         }
@@ -50,7 +63,7 @@ extension Raft {
 
     /// Returns a configuration in which a new voter is bound to the directory that has caught up.
     private func bound(_ configuration: Configuration, _ change: ConfigurationChange) -> Configuration {
-        guard case .assign(let id, .voter) = change,
+        guard let id = change.newVoter, !self.configuration.isVoter(id),
             let position = configuration.servers.firstIndex(where: { $0.id == id })
         else { return configuration }
         var bound = configuration
@@ -105,7 +118,7 @@ extension Raft {
         // A leader accepts no proposals during a leadership transfer. The leader tries again at the next response or
         // tick.
         guard self.leadership?.transfer == nil else { return }
-        let change = ConfigurationChange.assign(promotion.server, .voter)
+        let change = promotion.change
         guard let changed = try? self.configuration.applying(change) else { return self.failPromotion(promotion) }
         self.leadership?.promotion = nil
         self.appendConfiguration(self.bound(changed, change))
@@ -128,7 +141,7 @@ extension Raft {
 
 extension Configuration {
     /// Returns this configuration with one change.
-    func applying(_ change: ConfigurationChange) throws(RaftError) -> Configuration {
+    package func applying(_ change: ConfigurationChange) throws(RaftError) -> Configuration {
         var changed = self
         switch change {
         case .add(let id, let address):
@@ -142,10 +155,20 @@ extension Configuration {
             // Another member may still have this address in the configuration, because it has moved too.
             changed.servers[position].address = address
         case .assign(let id, let role):
+            if let server = self[id], server.role == role, !server.awaitsVote { throw .sameRole(id) }
+            return try self.applying(.place(id, role, isAutomatic: false))
+        case .place(let id, let role, let isAutomatic):
             guard let position = self.servers.firstIndex(where: { $0.id == id }) else { throw .unknownServer(id) }
-            guard self.servers[position].role != role || self.servers[position].awaitsVote else { throw .sameRole(id) }
             changed.servers[position].role = role
             changed.servers[position].awaitsVote = false
+            changed.servers[position].isAutomatic = isAutomatic && self.version >= .automaticRoles
+        case .replace(let id, let successor):
+            guard let server = self[id], server.hasSeat, server.isAutomatic else { throw .unknownServer(id) }
+            guard let position = self.servers.firstIndex(where: { $0.id == successor && $0.canTakeSeat }) else {
+                throw .unknownServer(successor)
+            }
+            changed = try self.applying(.place(id, .standBy, isAutomatic: true))
+            changed.servers[position].awaitsVote = true
         case .remove(let id):
             guard self[id] != nil else { throw .unknownServer(id) }
             changed.servers.removeAll { $0.id == id }

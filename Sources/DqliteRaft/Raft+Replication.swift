@@ -146,7 +146,8 @@ extension Raft {
     public var peers: [PeerStatus] {
         self.leadership?.peers.map {
             PeerStatus(
-                id: $0.id, match: $0.match, isRecentlyActive: $0.recentlyActive, needsSnapshot: $0.state == .snapshot)
+                id: $0.id, match: $0.match, isRecentlyActive: $0.recentlyActive, needsSnapshot: $0.state == .snapshot,
+                isHealthy: $0.isHealthy, acknowledged: $0.acknowledgedRoundStart)
         } ?? []
     }
 }
@@ -160,4 +161,8 @@ public struct PeerStatus: Hashable, Sendable {
     public var isRecentlyActive: Bool
     /// Whether the peer needs entries that the leader's log no longer has.
     public var needsSnapshot: Bool
+    /// Whether the peer has neither damaged nor lost data.
+    package var isHealthy: Bool
+    /// The start of the newest heartbeat round to which the peer has responded within a lease.
+    package var acknowledged: MonotonicInstant?
 }

@@ -4,7 +4,7 @@ import NIOPosix
 public struct DqliteServerStoreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The path of the store's file.
     public let path: String
-    /// What is wrong.
+    /// A description of the problem.
     public let message: String
 
     public var description: String { "\(self.path): \(self.message)" }

@@ -18,7 +18,7 @@ import Testing
         ],
         "DqliteNode": [
             "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
-            "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOPosix",
+            "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOHTTP1", "NIOPosix",
             "ServiceLifecycle",
         ],
         "DqliteClient": [
@@ -36,7 +36,7 @@ import Testing
         ],
         "DqliteCommand": [
             "ArgumentParser", "CSQLite", "DqliteClient", "DqliteNode", "Logging", "NIOCore", "NIOPosix",
-            "QueryGeneration", "ServiceLifecycle", "UnixSignals",
+            "Foundation", "FoundationEssentials", "QueryGeneration", "ServiceLifecycle", "UnixSignals",
         ],
     ]
     static let platform: Set<String> = ["Darwin", "Dispatch", "Glibc", "Musl", "Synchronization"]

@@ -124,7 +124,7 @@ struct EngineCompatibilityTests {
         for count in [1, 32767] {
             let error = failure { try two.query("SELECT 1", Array(parameters[..<count])) }
             #expect(error?.code == FailureCode.range)
-            #expect(error?.message.hasPrefix("column index out of range: ") ?? false)
+            #expect(error?.message == "column index out of range")
         }
     }
 

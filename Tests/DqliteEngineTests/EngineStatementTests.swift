@@ -30,7 +30,9 @@ struct EngineStatementTests {
         #expect(try session.query("SELECT * FROM t").rows == [[.integer(1), .null]])
         let error = failure { try session.exec("INSERT INTO t VALUES (?, ?)", Array(repeating: .integer(2), count: 3)) }
         #expect(error?.code == 25)
-        #expect(error?.message == "column index out of range: 3 parameters for a statement that takes 2")
+        #expect(error?.message == "column index out of range")
+        let detailed = failure { try engine.session("test", .protobuf).query("SELECT ?", [.null, .null]) }
+        #expect(detailed?.message == "column index out of range: 2 parameters for a statement that takes 1")
         #expect(try session.query("SELECT count(*) FROM t").rows == [[.integer(1)]])
         #expect(failure { try session.query("SELECT ?", [.null, .null]) }?.code == 25)
     }

@@ -100,6 +100,8 @@ final class LeaderBoard: Sendable {
         return (hint.map { [$0] } ?? []) + members + seeds
     }
 
+    var members: [DqliteAddress] { self.state.withLock { $0.members } }
+
     func set(members: [DqliteAddress]) { self.state.withLock { $0.members = members } }
 
     func note(_ error: DqliteError?) {

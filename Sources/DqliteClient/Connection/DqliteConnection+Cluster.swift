@@ -44,7 +44,8 @@ extension DqliteConnection {
         try await self.ask(ClusterRequest(format: 1), options, file, line).servers
     }
 
-    /// Transfers leadership from this node, which must be the leader, to another voter.
+    /// Transfers leadership from this node, which must be the leader, to another voter, and waits until that voter
+    /// serves clients.
     ///
     /// - Parameter id: The ID of the new leader, or `nil` to let the leader choose a voter whose log is up to date.
     public func transferLeadership(
@@ -68,8 +69,7 @@ extension DqliteConnection {
         _ role: DqliteRole, to id: UInt64, options: DqliteCallOptions = .defaults, file: String = #fileID,
         line: Int = #line
     ) async throws(DqliteError) {
-        let role: ServerRole = role == .voter ? .voter : role == .standby ? .standby : .spare
-        _ = try await self.ask(AssignRequest(serverID: id, role: role), options, file, line)
+        _ = try await self.ask(AssignRequest(serverID: id, role: ServerRole(role)), options, file, line)
     }
 
     /// Removes a member from the cluster, even if it is not running. This node must be the leader.
@@ -166,8 +166,8 @@ extension DqliteConnection {
 
     /// Sends a request outside of the session. With the protobuf encoding, it therefore does not wait for the session's
     /// other requests.
-    private func ask<Message: RequestWithResponse>(
-        _ message: Message, _ options: DqliteCallOptions, _ file: String, _ line: Int
+    func ask<Message: RequestWithResponse>(
+        _ message: Message, _ options: DqliteCallOptions, _ file: String = #fileID, _ line: Int = #line
     ) async throws(DqliteError) -> Message.Response {
         do throws(DqliteError) {
             try self.checkOpen()
@@ -181,14 +181,7 @@ extension DqliteConnection {
 
 extension DqliteServer {
     init(_ server: Server, file: String, line: Int) throws(DqliteError) {
-        let role: DqliteRole? =
-            switch server.role {
-            case .voter: .voter
-            case .standby: .standby
-            case .spare: .spare
-            default: nil
-            }
-        guard let address = DqliteAddress(server.address), let role else {
+        guard let address = DqliteAddress(server.address), let role = DqliteRole(server.role) else {
             throw DqliteError(
                 .protocolViolation,
                 message: "server \(server.serverID) has an invalid address or role: \(server.address), \(server.role)",
@@ -196,4 +189,15 @@ extension DqliteServer {
         }
         self.init(id: server.serverID, address: address, role: role)
     }
+}
+
+extension DqliteRole {
+    init?(_ role: ServerRole) {
+        guard let known = Self.allCases.first(where: { ServerRole($0) == role }) else { return nil }
+        self = known
+    }
+}
+
+extension ServerRole {
+    init(_ role: DqliteRole) { self = role == .voter ? .voter : role == .standby ? .standby : .spare }
 }

@@ -47,10 +47,9 @@ struct Script {
                 message: "no database opened with number \(databaseID); a session has only database 0")
         }
         if self.parameterCount > Int(Connection.maximumParameters) {
-            throw EngineError(
-                code: FailureCode.range,
-                message: "column index out of range: the request has \(self.parameterCount) parameters, but the limit "
-                    + "is \(Connection.maximumParameters)")
+            throw .tooManyParameters(
+                "the request has \(self.parameterCount) parameters, but the limit is \(Connection.maximumParameters)",
+                in: encoding)
         }
         // SQLite would run only the text before a NUL.
         if let sql, let address = sql.baseAddress, let nul = memchr(address, 0, sql.count) {

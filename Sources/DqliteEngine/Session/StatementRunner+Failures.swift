@@ -122,10 +122,12 @@ extension StatementRunner {
     static func unknownStatement(_ number: UInt32) -> EngineError {
         EngineError(code: FailureCode.notFound, message: "no statement with the given id (\(number))")
     }
+}
 
-    static func tooManyParameters(_ count: Int, for statement: Int) -> EngineError {
-        EngineError(
-            code: FailureCode.range,
-            message: "column index out of range: \(count) parameters for a statement that takes \(statement)")
+extension EngineError {
+    /// go-dqlite compares the whole message with SQLite's, so only the protobuf encoding has the details.
+    static func tooManyParameters(_ details: String, in encoding: WireEncoding) -> EngineError {
+        let message = "column index out of range"
+        return EngineError(code: FailureCode.range, message: encoding == .dqlite ? message : "\(message): \(details)")
     }
 }

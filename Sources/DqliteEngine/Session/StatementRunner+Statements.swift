@@ -142,7 +142,8 @@ extension StatementRunner {
         let isSingle =
             execution.script.sql.map { execution.script.offset == 0 && execution.rest.offset == $0.count } ?? true
         if isSingle, available > statement.parameterCount {
-            throw Self.tooManyParameters(available, for: statement.parameterCount)
+            throw .tooManyParameters(
+                "\(available) parameters for a statement that takes \(statement.parameterCount)", in: self.encoding)
         }
         connection.isBrief = false
         do {

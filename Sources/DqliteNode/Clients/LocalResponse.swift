@@ -34,10 +34,11 @@ extension NodeState {
                 return .now(EngineError.malformed("unrecognized cluster format \(cluster.format)").response)
             }
             if cluster.reportsCopy { return self.report(for: cluster) }
+            if cluster.reportsStatus { return self.reportStatus() }
             if cluster.listsDatabases { return self.listDatabases() }
             guard cluster.raiseVersion else { return .now(.servers(self.servers)) }
             return .later { respond in
-                self.raiseVersion { result in
+                self.administration.raiseVersion { result in
                     var servers = self.servers
                     servers.version = UInt64(self.cluster.view.configuration.version.rawValue)
                     respond(result.map { .servers(servers) }.response)
@@ -55,7 +56,9 @@ extension NodeState {
             return .now(EngineError.unsupported("C dqlite nodes cannot be members of this cluster").response)
         case .add(let add): return self.change(.member(.add(NodeID(add.serverID), address: add.address)))
         case .assign(let assign):
-            return self.change(.member(.assign(NodeID(assign.serverID), Configuration.Role(assign.role))))
+            let (id, role) = (NodeID(assign.serverID), Configuration.Role(assign.role))
+            guard assign.automatic || assign.acceptsSameRole else { return self.change(.member(.assign(id, role))) }
+            return self.change(.member(.place(id, role, isAutomatic: assign.automatic)))
         case .remove(let remove): return self.change(.member(.remove(NodeID(remove.serverID))))
         case .transfer(let transfer):
             return self.change(.transfer(transfer.serverID == 0 ? nil : NodeID(transfer.serverID)))
@@ -95,10 +98,23 @@ extension NodeState {
 
     private func report(for request: ClusterRequest) -> LocalResponse {
         .later { respond in
-            self.reportCopy(request) { result in
+            self.administration.reportCopy(request) { result in
                 var servers = self.servers
                 servers.copies = (try? result.get()).map { [$0] } ?? []
                 respond(result.map { _ in .servers(servers) }.response)
+            }
+        }
+    }
+
+    private func reportStatus() -> LocalResponse {
+        .later { respond in
+            Task {
+                guard let report = await self.administration.reportStatus() else {
+                    return respond(EngineError.busy("the node is stopping").response)
+                }
+                var servers = self.servers
+                servers.reports = [report]
+                respond(.servers(servers))
             }
         }
     }
@@ -122,8 +138,8 @@ extension NodeState {
     }
 
     private func change(_ change: ClusterChange) -> LocalResponse {
-        .later { [cluster] respond in
-            cluster.change(change) { result in respond(result.map { .empty(EmptyResponse()) }.response) }
+        .later { [administration] respond in
+            administration.change(change) { result in respond(result.map { .empty(EmptyResponse()) }.response) }
         }
     }
 }

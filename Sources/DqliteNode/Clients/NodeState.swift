@@ -7,11 +7,17 @@ import Synchronization
 
 /// The state that all connections of a node share.
 final class NodeState: Sendable {
-    /// Raises the version of the cluster, and calls the closure on any thread.
-    typealias RaiseVersion = @Sendable (@escaping @Sendable (Result<Void, EngineError>) -> Void) -> Void
-    /// Describes the node's databases, and calls the closure on any thread.
-    typealias ReportCopy =
-        @Sendable (ClusterRequest, @escaping @Sendable (Result<CopyReport, EngineError>) -> Void) -> Void
+    /// The requests about the node and its cluster. Each closure calls its completion on any thread.
+    struct Administration: Sendable {
+        typealias Completion<Value> = @Sendable (Result<Value, EngineError>) -> Void
+
+        var change: @Sendable (ClusterChange, @escaping Completion<Void>) -> Void
+        var raiseVersion: @Sendable (@escaping Completion<Void>) -> Void = { $0(.failure(.notLeader)) }
+        var reportCopy: @Sendable (ClusterRequest, @escaping Completion<CopyReport>) -> Void = {
+            $1(.failure(.unknownRequest))
+        }
+        var reportStatus: @Sendable () async -> NodeReport? = { nil }
+    }
 
     let id: UInt64
     /// The address at which clients and other nodes reach this node.
@@ -20,8 +26,7 @@ final class NodeState: Sendable {
     let cluster: any Cluster
     /// The receiver of streams from other nodes, or `nil` if this node rejects them.
     let peers: (any PeerReceiver)?
-    let raiseVersion: RaiseVersion
-    let reportCopy: ReportCopy
+    let administration: Administration
     let limits: DqliteNodeConfiguration.Limits
     let timeouts: DqliteNodeConfiguration.Timeouts
     let storage: any Storage
@@ -34,16 +39,14 @@ final class NodeState: Sendable {
     init(
         id: UInt64, address: String, failureDomain: UInt64, limits: DqliteNodeConfiguration.Limits,
         timeouts: DqliteNodeConfiguration.Timeouts, storage: any Storage, cluster: any Cluster,
-        peers: (any PeerReceiver)? = nil, raiseVersion: @escaping RaiseVersion = { $0(.failure(.notLeader)) },
-        reportCopy: @escaping ReportCopy = { $1(.failure(.unknownRequest)) }, metrics: NodeMetrics, logger: Logger
+        peers: (any PeerReceiver)? = nil, administration: Administration? = nil, metrics: NodeMetrics, logger: Logger
     ) {
         self.id = id
         self.address = address
         self.failureDomain = failureDomain
         self.cluster = cluster
         self.peers = peers
-        self.raiseVersion = raiseVersion
-        self.reportCopy = reportCopy
+        self.administration = administration ?? Administration { cluster.change($0, completion: $1) }
         self.limits = limits
         self.dumps = DumpPermits(count: limits.dumps)
         self.requestMemory = RequestMemory(limit: limits.requestBytes)

@@ -180,14 +180,16 @@ package struct RaftCore: Sendable {
     /// The first entry of this leader's term, or `nil` if it is committed or this node is not the leader.
     private var firstCommit: FirstCommit?
     /// When each member last sent a message, while this node is the leader.
-    private var lastContact: [NodeID: MonotonicInstant] = [:]
+    private(set) var lastContact: [NodeID: MonotonicInstant] = [:]
+    /// When this leader began to contact each peer.
+    private(set) var firstAttempt: [NodeID: MonotonicInstant] = [:]
     /// The databases no longer need the log up to this index.
     private var released = LogIndex.zero
     /// Whether the databases have released entries since the log was last truncated.
     private var mayTruncate = false
     /// Whether the log has had no disk space since it was last truncated.
     private var isDiskFull = false
-    private var shortage = SpaceShortage()
+    private(set) var shortage = SpaceShortage()
     /// The start indexes of the snapshots that are being sent.
     private var streams: [UInt64: LogIndex] = [:]
 
@@ -379,7 +381,7 @@ package struct RaftCore: Sendable {
             self.leadingTerm = nil
             work.items.append(.stepDown(self.proposals.map(\.completion)))
             self.proposals.removeAll()
-            self.lastContact = [:]
+            (self.lastContact, self.firstAttempt) = ([:], [:])
             // A leader that has removed itself steps down when the change is committed. In that case, the change has
             // succeeded.
             if let change = self.change, change.index.map({ $0 > self.raft.commitIndex }) ?? true {
@@ -425,7 +427,9 @@ package struct RaftCore: Sendable {
     private mutating func tick(now: MonotonicInstant) {
         self.actions.hasTicked = true
         self.raft.tick(now: now)
-        for peer in self.raft.peers where peer.isRecentlyActive { self.lastContact[peer.id] = now }
+        let peers = self.raft.peers
+        for peer in peers where peer.isRecentlyActive { self.lastContact[peer.id] = now }
+        self.firstAttempt = peers.reduce(into: [:]) { $0[$1.id] = self.firstAttempt[$1.id] ?? now }
         self.searchLeader(now: now)
         self.awaitFirstCommit(now: now)
         self.storage.retry()

@@ -238,6 +238,9 @@ final class RaftDriver: Replicator {
     /// Stops writing to the log, because a snapshot is about to replace it.
     func prepareForInstallation() { self.work { core, now in core.handle(.installing, now: now) } }
 
+    /// Reads the state of the core. Blocks while another thread uses the disk for it.
+    func inspect<Value: Sendable>(_ body: (RaftCore) -> Value) -> Value { self.core.withLock { body($0) } }
+
     // MARK: Replicator
 
     func propose(

@@ -6,6 +6,8 @@ import Synchronization
 final class ClusterLog: Sendable {
     private let logger: Logger
     private let last: Mutex<ClusterView>
+    /// The standbys that await the votes of absent members.
+    private let successors = Mutex<Set<NodeID>>([])
 
     init(_ configuration: Configuration?, logger: Logger) {
         self.last = Mutex(ClusterView(configuration: configuration ?? Configuration()))
@@ -46,12 +48,18 @@ final class ClusterLog: Sendable {
                 self.logger.notice("A member has joined the cluster", metadata: metadata)
                 continue
             }
-            if server.awaitsVote, !before.awaitsVote {
+            if server.awaitsVote, !before.hasSeat {
+                self.successors.withLock { _ = $0.insert(server.id) }
+                self.logger.warning("A standby replaces a voter that does not respond", metadata: metadata)
+            } else if before.hasSeat, !server.hasSeat {
+                self.logger.notice("A member is no longer a voter", metadata: metadata)
+            } else if server.awaitsVote, !before.awaitsVote {
                 self.logger.warning(
                     "A member has lost data; it gets its vote back when it has caught up", metadata: metadata)
-            } else if server.role == .voter, before.awaitsVote {
+            } else if server.role == .voter, before.awaitsVote, !self.successors.withLock({ $0.contains(server.id) }) {
                 self.logger.notice("A member that had lost data has caught up and votes again", metadata: metadata)
             } else if server.role == .voter, before.role != .voter {
+                self.successors.withLock { _ = $0.remove(server.id) }
                 self.logger.notice("A member has caught up and votes", metadata: metadata)
             }
             // The address of a single node is not important to other nodes, and its port can change at each start.

@@ -73,7 +73,8 @@ extension DqliteNode {
     public func stateChanges() -> AsyncStream<State> { self.watchers.state.watch() }
 
     /// Transfers leadership from this node to another voter. Running writes are committed first. Open transactions
-    /// are rolled back unless they end within a quarter of the election timeout.
+    /// are rolled back unless they end within a quarter of the election timeout. The call returns when the new
+    /// leader serves clients.
     ///
     /// - Parameter id: The new leader, or `nil` for the voter with the most complete log.
     /// - Throws: ``DqliteNodeError/Code/cluster`` if this node is not the leader, or if no other voter has taken over.
@@ -81,7 +82,7 @@ extension DqliteNode {
     public func transferLeadership(to id: UInt64? = nil) async throws(DqliteNodeError) {
         let member = try self.running()
         do throws(EngineError) {
-            try await member.transferLeadership(to: id.map { NodeID($0) })
+            try await member.handOver(to: id.map { NodeID($0) })
         } catch {
             throw DqliteNodeError(.cluster, error.message)
         }

@@ -206,7 +206,7 @@ extension Log {
         let server = Configuration.Server(
             id: NodeID(identity.nodeID), address: identity.address, role: .voter,
             directory: DirectoryID(rawValue: identity.directoryID))
-        let configuration = Configuration(cluster: .new(), servers: [server], version: .newest)
+        let configuration = Configuration(cluster: .new(), servers: [server], version: .newest).withAutomaticRoles
         try self.save(HardState(term: Term(1)))
         try self.reset(to: Self.importIndex, term: Term(1))
         try self.save(StoredConfiguration(index: Self.importIndex, data: configuration.encoded()))

@@ -93,6 +93,7 @@ extension Log {
                     id: NodeID(member.id), address: member.address.description, role: member.role.server,
                     directory: member.role == .voter ? .unbound : nil))
         }
+        new = new.withAutomaticRoles
         // The new cluster has the creation time of the old one. Otherwise, this node would stop when a former member
         // contacts it: see ``Greeter/admit(_:_:)``.
         let cluster = identity.cluster(with: old) ?? .new()

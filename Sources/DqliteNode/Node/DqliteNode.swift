@@ -93,6 +93,9 @@ public final class DqliteNode: Service {
                 ])
         }
         var place = Place(address: try await self.resolvedAddress())
+        // Probes get responses while the node recovers its databases or waits for a repair.
+        let http = try await HTTPServer.start(for: self)
+        defer { http?.stop() }
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
         // After damage, the node starts again with an empty directory.
         while true {
@@ -164,9 +167,13 @@ public final class DqliteNode: Service {
                 id: id, address: advertised, failureDomain: self.configuration.failureDomain,
                 limits: self.configuration.limits, timeouts: self.configuration.timeouts,
                 storage: EngineStorage(slot: member.engines), cluster: member.driver, peers: member,
-                raiseVersion: { member.raiseVersion(completion: $0) },
-                reportCopy: { member.reportCopy($0, completion: $1) },
+                administration: NodeState.Administration(
+                    change: { member.change($0, completion: $1) },
+                    raiseVersion: { member.raiseVersion(completion: $0) },
+                    reportCopy: { member.reportCopy($0, completion: $1) },
+                    reportStatus: { [weak self] in await self?.report() }),
                 metrics: metrics, logger: self.logger)
+            clients.weight = self.configuration.weight
             self.clients.withLock { $0 = clients }
             listener.serve(clients, on: channel)
             await self.serve(member, at: bound, founders, ending: ending)
@@ -224,6 +231,8 @@ public final class DqliteNode: Service {
             }
             group.addTask { try? await member.keepAddresses(seeds: seeds) }
             group.addTask { try? await member.shortenPromise() }
+            group.addTask { try? await member.watchMembers(listedIn: founders) }
+            group.addTask { try? await self.publishFigures() }
             group.addTask { try? await member.raiseVersionWhenDue() }
             group.addTask { try? await member.scanSlowly() }
             group.addTask { try? await member.compareCopiesRegularly() }

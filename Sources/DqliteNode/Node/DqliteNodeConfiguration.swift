@@ -48,8 +48,14 @@ public struct DqliteNodeConfiguration: Sendable {
     public var logArchive: String?
     /// The schedule for backups of all databases. By default, the node makes none.
     public var backups = Backups()
-    /// The number of the node's failure domain, which clients can request with Describe.
+    /// The number of the node's failure domain, such as a data center. The standby that replaces a voter comes from
+    /// the domain with the fewest voters. Clients can request the number with Describe.
     public var failureDomain: UInt64 = 0
+    /// Among equally suitable standbys, the one with the lowest weight replaces a voter. Clients can change the weight
+    /// until the node restarts.
+    public var weight: UInt64 = 0
+    /// The address on which the node serves `/livez`, `/readyz`, and `/metrics` over plain HTTP, or `nil` for none.
+    public var httpAddress: DqliteAddress?
     /// Limits for clients.
     public var limits = Limits()
     /// Timeouts for clients.
@@ -141,6 +147,9 @@ public struct DqliteNodeConfiguration: Sendable {
         /// How long all members must have supported a newer version before the cluster uses it. Until then, nodes can
         /// be rolled back. See `docs/upgrading.md`.
         public var upgradeDelay = Duration.seconds(24 * 3600)
+        /// How long a voter may be silent before the leader replaces it with a standby. The leader waits at least two
+        /// election timeouts.
+        public var replacementDelay = Duration.seconds(300)
 
         /// Creates the default settings.
         public init() {}

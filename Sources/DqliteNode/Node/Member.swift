@@ -81,7 +81,8 @@ final class Member: Sendable {
             if configuration.bootstraps(as: node.id), log.isPristine, !directory.isRepairing {
                 let server = Configuration.Server(
                     id: self.id, address: node.address, role: .voter, directory: node.directory)
-                try log.bootstrap(Configuration(cluster: .new(), servers: [server], version: node.version))
+                let first = Configuration(cluster: .new(), servers: [server], version: node.version)
+                try log.bootstrap(first.withAutomaticRoles)
             }
             var start = try log.start
             start.directory = node.directory

@@ -55,7 +55,7 @@ struct Forming: Sendable {
                 let cluster = ClusterID.new()
                 configuration.cluster = cluster
                 if self.member.greeter.found(cluster) {
-                    self.member.driver.append(.form(configuration))
+                    self.member.driver.append(.form(configuration.withAutomaticRoles))
                     try await self.member.waitForConfiguration(as: .voter)
                     return
                 }

@@ -48,8 +48,11 @@ struct Joining: Sendable {
     /// not hear from a leader.
     func returnAfterRemoval(_ seeds: Seeds, as role: Configuration.Role) async throws {
         while true {
-            try await Task.sleep(for: Self.configurationTimeout)
-            if self.member.driver.view.leader != nil { return }
+            // Check often, because a node that is removed while it runs must stay out.
+            for _ in 0..<100 {
+                try await Task.sleep(for: Self.configurationTimeout / 100)
+                if self.member.driver.view.leader != nil { return }
+            }
             guard let isListed = await self.isListed(seeds()) else { continue }
             if isListed { return }
             self.member.logger.notice("The cluster has removed this node; joining it again")
@@ -91,10 +94,13 @@ struct Joining: Sendable {
                 let add = AddRequest(serverID: self.id, address: self.member.address)
                 _ = try await leader.call(add, timeout: .seconds(10))
             }
-            guard (own?.role ?? .spare) != role.serverRole else { return }
+            // A member that returns without its data keeps the role that the cluster or a client has given it.
+            guard own?.role ?? .spare == .spare, role != .spare else { return }
+            var assign = AssignRequest(serverID: self.id, role: role.serverRole)
+            assign.automatic = true
             // A node must catch up before it becomes a voter, which can take a long time.
-            let assign = AssignRequest(serverID: self.id, role: role.serverRole)
-            _ = try await leader.call(assign, timeout: .seconds(60))
+            try await self.member.configuration.copyClient.send(
+                .assign(assign), to: leaderAddress, timeout: .seconds(60))
         }
         try await DqliteNode.blocking { try self.member.directory.setJoining(false) }
     }
@@ -132,6 +138,13 @@ struct Joining: Sendable {
         let (leader, _) = try await Self.leader(of: addresses, configuration)
         defer { leader.close() }
         return try await Self.members(leader)
+    }
+
+    /// Returns `true` if the node at an address has this ID, and serves clients as the leader.
+    static func isServing(_ id: NodeID, at address: String, _ configuration: DqliteNodeConfiguration) async -> Bool {
+        guard let client = try? await Self.connect(to: address, configuration) else { return false }
+        defer { client.close() }
+        return (try? await client.call(LeaderRequest(), timeout: .seconds(1)))?.serverID == id.rawValue
     }
 
     private func untilDone(_ message: Logger.Message, _ body: () async throws -> Void) async throws {

@@ -3,7 +3,7 @@ import DqliteProtocol
 import DqliteThreads
 import NIOCore
 
-/// Asks nodes to describe their copies of the databases.
+/// Sends requests in the protobuf encoding, mainly to let nodes describe their copies of the databases.
 struct CopyClient: Sendable {
     let dial: DqliteNodeConfiguration.Dial
     let eventLoops: any EventLoopGroup
@@ -18,13 +18,29 @@ struct CopyClient: Sendable {
     ) async -> [String: Result<ServersResponse, any Error>] {
         var request = ClusterRequest(format: 1)
         (request.reportsCopy, request.copyIndex, request.readsPages) = (true, index, readsPages)
+        return await self.ask(addresses, request, timeout: readsPages ? .hours(6) : .seconds(5))
+    }
+
+    /// Returns the reports of the nodes at these addresses that respond.
+    func askForReports(_ addresses: [String]) async -> [NodeReport] {
+        var request = ClusterRequest(format: 1)
+        request.reportsStatus = true
+        return await self.ask(addresses, request, timeout: .seconds(2)).values.compactMap {
+            try? $0.get().reports.first
+        }
+    }
+
+    private func ask(
+        _ addresses: [String], _ request: ClusterRequest, timeout: TimeAmount
+    ) async -> [String: Result<ServersResponse, any Error>] {
         // Swift 6.3.1 crashes in optimized builds if these tasks return tuples with their results.
         let answers = Monitor<[String: Result<ServersResponse, any Error>]>([:])
-        await withDiscardingTaskGroup { [request] group in
+        await withDiscardingTaskGroup { group in
             for address in addresses {
                 group.addTask {
                     do {
-                        let response = try await self.send(request, to: address)
+                        let body = try await self.send(.cluster(request), to: address, timeout: timeout)
+                        guard case .servers(let response) = body else { throw ControlClientError.unexpected }
                         answers.withLock { $0[address] = .success(response) }
                     } catch {
                         answers.withLock { $0[address] = .failure(error) }
@@ -35,28 +51,26 @@ struct CopyClient: Sendable {
         return answers.withLock { $0 }
     }
 
-    /// Sends a request in the protobuf encoding, because the dqlite encoding lacks its fields.
-    private func send(_ request: ClusterRequest, to address: String) async throws -> ServersResponse {
+    /// Sends one request on a new connection, and returns the response unless it is a failure.
+    @discardableResult
+    func send(_ request: Request.Body, to address: String, timeout: TimeAmount) async throws -> Response.Body? {
         let loop = self.eventLoops.next()
         let connection = try await self.dial(address, loop).flatMapThrowing { channel in
             try channel.pipeline.syncOperations.addHandler(ByteToMessageHandler(EnvelopeDecoder(maximumSize: 64 << 20)))
             return try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
         }.get()
-        let timeout = loop.scheduleTask(in: request.readsPages ? .hours(6) : .seconds(5)) {
+        let timeout = loop.scheduleTask(in: timeout) {
             connection.channel.close(promise: nil)
         }
         defer { timeout.cancel() }
         return try await connection.executeThenClose { inbound, outbound in
             var bytes = ByteBuffer(integer: Preface.protobuf, endianness: .little)
-            bytes.writeEnvelope(Request(requestID: 1, body: .cluster(request)))
+            bytes.writeEnvelope(Request(requestID: 1, body: request))
             try await outbound.write(bytes)
             for try await envelope in inbound {
-                switch try envelope.protobufMessage(Response.self).body {
-                case .servers(let response): return response
-                case .failure(let failure):
-                    throw ControlClientError.failure(code: failure.code, message: failure.message)
-                default: throw ControlClientError.unexpected
-                }
+                let body = try envelope.protobufMessage(Response.self).body
+                guard case .failure(let failure) = body else { return body }
+                throw ControlClientError.failure(code: failure.code, message: failure.message)
             }
             throw ControlClientError.timeout
         }

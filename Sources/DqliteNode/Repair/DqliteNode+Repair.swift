@@ -114,7 +114,7 @@ extension Member {
     }
 
     /// Whether this node has applied everything that is committed. Returns `false` if the task is canceled.
-    private var isCurrent: Bool {
+    var isCurrent: Bool {
         get async {
             let (results, continuation) = AsyncStream.makeStream(of: Bool.self)
             self.driver.confirmFreshness(within: .zero) { continuation.yield((try? $0.get()) != nil) }

@@ -98,12 +98,23 @@ extension Setting {
             brought it up to date. Use this for one start, and only on a minority of the voters.
             """)
 
+    static let http = Setting(
+        "http", SettingFormat.address.optional, \.node.httpAddress, property: "httpAddress",
+        help: "The address on which to serve /livez, /readyz, and /metrics over plain HTTP, as HOST:PORT.")
+
     private static let cluster: [Setting] = [
         .dataDirectory, .address, .advertise, .members, .memberCount, .join, .role, .id, .secretFile, .secret,
         .insecure, .restored,
         Setting(
             "failure-domain", .number, \.node.failureDomain, property: "failureDomain",
-            help: "The number of the node's failure domain, which clients can request."),
+            help: """
+                The number of the node's failure domain, such as a data center. The standby that replaces a voter \
+                comes from the domain with the fewest voters.
+                """),
+        Setting(
+            "weight", .number, \.node.weight, property: "weight",
+            help: "Among equally suitable standbys, the one with the lowest weight replaces a voter."),
+        .http,
     ]
 
     // MARK: The process
@@ -158,6 +169,10 @@ extension Setting {
                 How long all members must have supported a newer version before the cluster uses it. Until then, \
                 nodes can be rolled back.
                 """),
+        Setting(
+            "replacement-delay", .positiveDuration, \.node.consensus.replacementDelay,
+            property: "consensus.replacementDelay",
+            help: "How long a voter may be silent before the leader replaces it with a standby."),
     ]
 
     // MARK: Databases and the log

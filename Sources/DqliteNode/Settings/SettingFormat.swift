@@ -92,7 +92,7 @@ extension SettingFormat where Value == Bool {
 }
 
 extension SettingFormat where Value == DqliteRole {
-    static var role: Self { .choice(["voter": .voter, "standby": .standby, "spare": .spare]) }
+    package static var role: Self { .choice(["voter": .voter, "standby": .standby, "spare": .spare]) }
 }
 
 extension SettingFormat where Value == Logger.Level {

@@ -126,9 +126,13 @@ struct VersionTests {
     }
 
     @Test func configurationMatchesSchema() {
-        let servers = [1, 2].map { Configuration.Server(id: NodeID($0), address: "\($0):1", role: .voter) }
+        var servers = [0, 1, 2, 3].map { Configuration.Server(id: NodeID($0 + 1), address: "\($0):1", role: .voter) }
+        for flags in 0..<4 { (servers[flags].awaitsVote, servers[flags].isAutomatic) = (flags % 2 == 1, flags >= 2) }
         let configuration = Configuration(cluster: ClusterID(created: 5, number: 6), servers: servers, version: .newest)
-        let members = [1, 2].map { ClusterMember(serverID: $0, address: "\($0):1", role: .voter) }
+        #expect((try? Configuration(decoding: configuration.encoded())) == configuration)
+        let members = [0, 1, 2, 3].map {
+            VersionedMember(serverID: UInt64($0 + 1), address: "\($0):1", role: .voter, flags: $0)
+        }
         let described = VersionedConfiguration(version: 3, clusterCreated: 5, clusterNumber: 6, members: members)
         #expect(configuration.encoded() == (try? described.dqliteBytes()))
     }

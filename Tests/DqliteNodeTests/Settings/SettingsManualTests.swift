@@ -42,7 +42,8 @@ import Testing
             guard text.contains("import Metrics") else { continue }
             labels.formUnion(text.matches(of: /label: "(dqlite_\w+)"/).map(\.1))
         }
-        let listed = try String(contentsOf: Self.manual, encoding: .utf8).matches(of: /\| `(dqlite_\w+)` \|/).map(\.1)
+        let page = try String(contentsOf: Self.root.appending(path: "docs/monitoring.md"), encoding: .utf8)
+        let listed = page.matches(of: /\| `(dqlite_\w+)` \|/).map(\.1)
         #expect(!labels.isEmpty && labels == Set(listed))
     }
 

@@ -97,4 +97,8 @@ public let allMessages: [any WireMessage.Type] = [
     WritesCommand.self,
     Receipts.self,
     Receipt.self,
+    NodeReport.self,
+    MemberReport.self,
+    DatabaseReport.self,
+    VersionedMember.self,
 ]

@@ -283,4 +283,16 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("Receipt", Dqlite_Receipt.self) {
         UnsafeMutableRawPointer(dqlite__receipt__unpack(nil, $0, $1))
     },
+    OracleMessage("NodeReport", Dqlite_NodeReport.self) {
+        UnsafeMutableRawPointer(dqlite__node_report__unpack(nil, $0, $1))
+    },
+    OracleMessage("MemberReport", Dqlite_MemberReport.self) {
+        UnsafeMutableRawPointer(dqlite__member_report__unpack(nil, $0, $1))
+    },
+    OracleMessage("DatabaseReport", Dqlite_DatabaseReport.self) {
+        UnsafeMutableRawPointer(dqlite__database_report__unpack(nil, $0, $1))
+    },
+    OracleMessage("VersionedMember", Dqlite_VersionedMember.self) {
+        UnsafeMutableRawPointer(dqlite__versioned_member__unpack(nil, $0, $1))
+    },
 ]

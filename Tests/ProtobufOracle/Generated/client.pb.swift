@@ -298,6 +298,10 @@ public nonisolated struct Dqlite_AssignRequest: Sendable {
 
   public var role: Dqlite_ServerRole = .voter
 
+  public var automatic: Bool = false
+
+  public var acceptsSameRole: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -355,6 +359,8 @@ public nonisolated struct Dqlite_ClusterRequest: Sendable {
   public var readsPages: Bool = false
 
   public var listsDatabases: Bool = false
+
+  public var reportsStatus: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -485,6 +491,161 @@ public nonisolated struct Dqlite_ServersResponse: Sendable {
   public var listsDatabases: Bool = false
 
   public var databases: [String] = []
+
+  public var reports: [Dqlite_NodeReport] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var serverID: UInt64 {
+    get {_storage._serverID}
+    set {_uniqueStorage()._serverID = newValue}
+  }
+
+  public var address: String {
+    get {_storage._address}
+    set {_uniqueStorage()._address = newValue}
+  }
+
+  public var clusterNumber: UInt64 {
+    get {_storage._clusterNumber}
+    set {_uniqueStorage()._clusterNumber = newValue}
+  }
+
+  public var clusterVersion: UInt64 {
+    get {_storage._clusterVersion}
+    set {_uniqueStorage()._clusterVersion = newValue}
+  }
+
+  public var programVersion: String {
+    get {_storage._programVersion}
+    set {_uniqueStorage()._programVersion = newValue}
+  }
+
+  public var term: UInt64 {
+    get {_storage._term}
+    set {_uniqueStorage()._term = newValue}
+  }
+
+  public var leaderID: UInt64 {
+    get {_storage._leaderID}
+    set {_uniqueStorage()._leaderID = newValue}
+  }
+
+  public var serving: Bool {
+    get {_storage._serving}
+    set {_uniqueStorage()._serving = newValue}
+  }
+
+  public var commitIndex: UInt64 {
+    get {_storage._commitIndex}
+    set {_uniqueStorage()._commitIndex = newValue}
+  }
+
+  public var appliedIndex: UInt64 {
+    get {_storage._appliedIndex}
+    set {_uniqueStorage()._appliedIndex = newValue}
+  }
+
+  public var members: [Dqlite_MemberReport] {
+    get {_storage._members}
+    set {_uniqueStorage()._members = newValue}
+  }
+
+  public var problem: String {
+    get {_storage._problem}
+    set {_uniqueStorage()._problem = newValue}
+  }
+
+  public var diskFree: UInt64 {
+    get {_storage._diskFree}
+    set {_uniqueStorage()._diskFree = newValue}
+  }
+
+  public var diskSize: UInt64 {
+    get {_storage._diskSize}
+    set {_uniqueStorage()._diskSize = newValue}
+  }
+
+  public var logSize: UInt64 {
+    get {_storage._logSize}
+    set {_uniqueStorage()._logSize = newValue}
+  }
+
+  public var databases: [Dqlite_DatabaseReport] {
+    get {_storage._databases}
+    set {_uniqueStorage()._databases = newValue}
+  }
+
+  public var backupAgeMs: UInt64 {
+    get {_storage._backupAgeMs}
+    set {_uniqueStorage()._backupAgeMs = newValue}
+  }
+
+  public var failureDomain: UInt64 {
+    get {_storage._failureDomain}
+    set {_uniqueStorage()._failureDomain = newValue}
+  }
+
+  public var weight: UInt64 {
+    get {_storage._weight}
+    set {_uniqueStorage()._weight = newValue}
+  }
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+public nonisolated struct Dqlite_MemberReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var serverID: UInt64 = 0
+
+  public var address: String = String()
+
+  public var role: Dqlite_ServerRole = .voter
+
+  public var awaitsVote: Bool = false
+
+  public var automatic: Bool = false
+
+  public var follows: Bool = false
+
+  public var lag: UInt64 = 0
+
+  public var silenceMs: UInt64 = 0
+
+  public var needsSnapshot: Bool = false
+
+  public var damaged: Bool = false
+
+  public var connectionError: String = String()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_DatabaseReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var name: String = String()
+
+  public var fileSize: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1121,7 +1282,7 @@ nonisolated extension Dqlite_AddRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension Dqlite_AssignRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".AssignRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}role\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}role\0\u{1}automatic\0\u{3}accepts_same_role\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1131,6 +1292,8 @@ nonisolated extension Dqlite_AssignRequest: SwiftProtobuf.Message, SwiftProtobuf
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.serverID) }()
       case 2: try { try decoder.decodeSingularEnumField(value: &self.role) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.automatic) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.acceptsSameRole) }()
       default: break
       }
     }
@@ -1143,12 +1306,20 @@ nonisolated extension Dqlite_AssignRequest: SwiftProtobuf.Message, SwiftProtobuf
     if self.role != .voter {
       try visitor.visitSingularEnumField(value: self.role, fieldNumber: 2)
     }
+    if self.automatic != false {
+      try visitor.visitSingularBoolField(value: self.automatic, fieldNumber: 3)
+    }
+    if self.acceptsSameRole != false {
+      try visitor.visitSingularBoolField(value: self.acceptsSameRole, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_AssignRequest, rhs: Dqlite_AssignRequest) -> Bool {
     if lhs.serverID != rhs.serverID {return false}
     if lhs.role != rhs.role {return false}
+    if lhs.automatic != rhs.automatic {return false}
+    if lhs.acceptsSameRole != rhs.acceptsSameRole {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1246,7 +1417,7 @@ nonisolated extension Dqlite_DeleteDatabaseRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ClusterRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0\u{3}reports_copy\0\u{3}copy_index\0\u{3}reads_pages\0\u{3}lists_databases\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0\u{3}reports_copy\0\u{3}copy_index\0\u{3}reads_pages\0\u{3}lists_databases\0\u{3}reports_status\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1260,6 +1431,7 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.copyIndex) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.readsPages) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.listsDatabases) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.reportsStatus) }()
       default: break
       }
     }
@@ -1284,6 +1456,9 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.listsDatabases != false {
       try visitor.visitSingularBoolField(value: self.listsDatabases, fieldNumber: 6)
     }
+    if self.reportsStatus != false {
+      try visitor.visitSingularBoolField(value: self.reportsStatus, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1294,6 +1469,7 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
     if lhs.copyIndex != rhs.copyIndex {return false}
     if lhs.readsPages != rhs.readsPages {return false}
     if lhs.listsDatabases != rhs.listsDatabases {return false}
+    if lhs.reportsStatus != rhs.reportsStatus {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1576,7 +1752,7 @@ nonisolated extension Dqlite_Server: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ServersResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0\u{1}copies\0\u{3}lists_databases\0\u{1}databases\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0\u{1}copies\0\u{3}lists_databases\0\u{1}databases\0\u{1}reports\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1589,6 +1765,7 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.copies) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.listsDatabases) }()
       case 5: try { try decoder.decodeRepeatedStringField(value: &self.databases) }()
+      case 6: try { try decoder.decodeRepeatedMessageField(value: &self.reports) }()
       default: break
       }
     }
@@ -1610,6 +1787,9 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
     if !self.databases.isEmpty {
       try visitor.visitRepeatedStringField(value: self.databases, fieldNumber: 5)
     }
+    if !self.reports.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.reports, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1619,6 +1799,314 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
     if lhs.copies != rhs.copies {return false}
     if lhs.listsDatabases != rhs.listsDatabases {return false}
     if lhs.databases != rhs.databases {return false}
+    if lhs.reports != rhs.reports {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".NodeReport"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0")
+
+  fileprivate class _StorageClass {
+    var _serverID: UInt64 = 0
+    var _address: String = String()
+    var _clusterNumber: UInt64 = 0
+    var _clusterVersion: UInt64 = 0
+    var _programVersion: String = String()
+    var _term: UInt64 = 0
+    var _leaderID: UInt64 = 0
+    var _serving: Bool = false
+    var _commitIndex: UInt64 = 0
+    var _appliedIndex: UInt64 = 0
+    var _members: [Dqlite_MemberReport] = []
+    var _problem: String = String()
+    var _diskFree: UInt64 = 0
+    var _diskSize: UInt64 = 0
+    var _logSize: UInt64 = 0
+    var _databases: [Dqlite_DatabaseReport] = []
+    var _backupAgeMs: UInt64 = 0
+    var _failureDomain: UInt64 = 0
+    var _weight: UInt64 = 0
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _serverID = source._serverID
+      _address = source._address
+      _clusterNumber = source._clusterNumber
+      _clusterVersion = source._clusterVersion
+      _programVersion = source._programVersion
+      _term = source._term
+      _leaderID = source._leaderID
+      _serving = source._serving
+      _commitIndex = source._commitIndex
+      _appliedIndex = source._appliedIndex
+      _members = source._members
+      _problem = source._problem
+      _diskFree = source._diskFree
+      _diskSize = source._diskSize
+      _logSize = source._logSize
+      _databases = source._databases
+      _backupAgeMs = source._backupAgeMs
+      _failureDomain = source._failureDomain
+      _weight = source._weight
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularUInt64Field(value: &_storage._serverID) }()
+        case 2: try { try decoder.decodeSingularStringField(value: &_storage._address) }()
+        case 3: try { try decoder.decodeSingularFixed64Field(value: &_storage._clusterNumber) }()
+        case 4: try { try decoder.decodeSingularUInt64Field(value: &_storage._clusterVersion) }()
+        case 5: try { try decoder.decodeSingularStringField(value: &_storage._programVersion) }()
+        case 6: try { try decoder.decodeSingularUInt64Field(value: &_storage._term) }()
+        case 7: try { try decoder.decodeSingularUInt64Field(value: &_storage._leaderID) }()
+        case 8: try { try decoder.decodeSingularBoolField(value: &_storage._serving) }()
+        case 9: try { try decoder.decodeSingularUInt64Field(value: &_storage._commitIndex) }()
+        case 10: try { try decoder.decodeSingularUInt64Field(value: &_storage._appliedIndex) }()
+        case 11: try { try decoder.decodeRepeatedMessageField(value: &_storage._members) }()
+        case 12: try { try decoder.decodeSingularStringField(value: &_storage._problem) }()
+        case 13: try { try decoder.decodeSingularUInt64Field(value: &_storage._diskFree) }()
+        case 14: try { try decoder.decodeSingularUInt64Field(value: &_storage._diskSize) }()
+        case 15: try { try decoder.decodeSingularUInt64Field(value: &_storage._logSize) }()
+        case 16: try { try decoder.decodeRepeatedMessageField(value: &_storage._databases) }()
+        case 17: try { try decoder.decodeSingularUInt64Field(value: &_storage._backupAgeMs) }()
+        case 18: try { try decoder.decodeSingularUInt64Field(value: &_storage._failureDomain) }()
+        case 19: try { try decoder.decodeSingularUInt64Field(value: &_storage._weight) }()
+        default: break
+        }
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      if _storage._serverID != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._serverID, fieldNumber: 1)
+      }
+      if !_storage._address.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._address, fieldNumber: 2)
+      }
+      if _storage._clusterNumber != 0 {
+        try visitor.visitSingularFixed64Field(value: _storage._clusterNumber, fieldNumber: 3)
+      }
+      if _storage._clusterVersion != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._clusterVersion, fieldNumber: 4)
+      }
+      if !_storage._programVersion.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._programVersion, fieldNumber: 5)
+      }
+      if _storage._term != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._term, fieldNumber: 6)
+      }
+      if _storage._leaderID != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._leaderID, fieldNumber: 7)
+      }
+      if _storage._serving != false {
+        try visitor.visitSingularBoolField(value: _storage._serving, fieldNumber: 8)
+      }
+      if _storage._commitIndex != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._commitIndex, fieldNumber: 9)
+      }
+      if _storage._appliedIndex != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._appliedIndex, fieldNumber: 10)
+      }
+      if !_storage._members.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._members, fieldNumber: 11)
+      }
+      if !_storage._problem.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._problem, fieldNumber: 12)
+      }
+      if _storage._diskFree != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._diskFree, fieldNumber: 13)
+      }
+      if _storage._diskSize != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._diskSize, fieldNumber: 14)
+      }
+      if _storage._logSize != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._logSize, fieldNumber: 15)
+      }
+      if !_storage._databases.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._databases, fieldNumber: 16)
+      }
+      if _storage._backupAgeMs != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._backupAgeMs, fieldNumber: 17)
+      }
+      if _storage._failureDomain != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._failureDomain, fieldNumber: 18)
+      }
+      if _storage._weight != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._weight, fieldNumber: 19)
+      }
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_NodeReport, rhs: Dqlite_NodeReport) -> Bool {
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._serverID != rhs_storage._serverID {return false}
+        if _storage._address != rhs_storage._address {return false}
+        if _storage._clusterNumber != rhs_storage._clusterNumber {return false}
+        if _storage._clusterVersion != rhs_storage._clusterVersion {return false}
+        if _storage._programVersion != rhs_storage._programVersion {return false}
+        if _storage._term != rhs_storage._term {return false}
+        if _storage._leaderID != rhs_storage._leaderID {return false}
+        if _storage._serving != rhs_storage._serving {return false}
+        if _storage._commitIndex != rhs_storage._commitIndex {return false}
+        if _storage._appliedIndex != rhs_storage._appliedIndex {return false}
+        if _storage._members != rhs_storage._members {return false}
+        if _storage._problem != rhs_storage._problem {return false}
+        if _storage._diskFree != rhs_storage._diskFree {return false}
+        if _storage._diskSize != rhs_storage._diskSize {return false}
+        if _storage._logSize != rhs_storage._logSize {return false}
+        if _storage._databases != rhs_storage._databases {return false}
+        if _storage._backupAgeMs != rhs_storage._backupAgeMs {return false}
+        if _storage._failureDomain != rhs_storage._failureDomain {return false}
+        if _storage._weight != rhs_storage._weight {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".MemberReport"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{1}role\0\u{3}awaits_vote\0\u{1}automatic\0\u{1}follows\0\u{1}lag\0\u{3}silence_ms\0\u{3}needs_snapshot\0\u{1}damaged\0\u{3}connection_error\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.serverID) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.address) }()
+      case 3: try { try decoder.decodeSingularEnumField(value: &self.role) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.awaitsVote) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.automatic) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.follows) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.lag) }()
+      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.silenceMs) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.needsSnapshot) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.damaged) }()
+      case 11: try { try decoder.decodeSingularStringField(value: &self.connectionError) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.serverID != 0 {
+      try visitor.visitSingularUInt64Field(value: self.serverID, fieldNumber: 1)
+    }
+    if !self.address.isEmpty {
+      try visitor.visitSingularStringField(value: self.address, fieldNumber: 2)
+    }
+    if self.role != .voter {
+      try visitor.visitSingularEnumField(value: self.role, fieldNumber: 3)
+    }
+    if self.awaitsVote != false {
+      try visitor.visitSingularBoolField(value: self.awaitsVote, fieldNumber: 4)
+    }
+    if self.automatic != false {
+      try visitor.visitSingularBoolField(value: self.automatic, fieldNumber: 5)
+    }
+    if self.follows != false {
+      try visitor.visitSingularBoolField(value: self.follows, fieldNumber: 6)
+    }
+    if self.lag != 0 {
+      try visitor.visitSingularUInt64Field(value: self.lag, fieldNumber: 7)
+    }
+    if self.silenceMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.silenceMs, fieldNumber: 8)
+    }
+    if self.needsSnapshot != false {
+      try visitor.visitSingularBoolField(value: self.needsSnapshot, fieldNumber: 9)
+    }
+    if self.damaged != false {
+      try visitor.visitSingularBoolField(value: self.damaged, fieldNumber: 10)
+    }
+    if !self.connectionError.isEmpty {
+      try visitor.visitSingularStringField(value: self.connectionError, fieldNumber: 11)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_MemberReport, rhs: Dqlite_MemberReport) -> Bool {
+    if lhs.serverID != rhs.serverID {return false}
+    if lhs.address != rhs.address {return false}
+    if lhs.role != rhs.role {return false}
+    if lhs.awaitsVote != rhs.awaitsVote {return false}
+    if lhs.automatic != rhs.automatic {return false}
+    if lhs.follows != rhs.follows {return false}
+    if lhs.lag != rhs.lag {return false}
+    if lhs.silenceMs != rhs.silenceMs {return false}
+    if lhs.needsSnapshot != rhs.needsSnapshot {return false}
+    if lhs.damaged != rhs.damaged {return false}
+    if lhs.connectionError != rhs.connectionError {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_DatabaseReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".DatabaseReport"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}file_size\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.fileSize) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    if self.fileSize != 0 {
+      try visitor.visitSingularUInt64Field(value: self.fileSize, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_DatabaseReport, rhs: Dqlite_DatabaseReport) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs.fileSize != rhs.fileSize {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -43,6 +43,9 @@ typedef struct Dqlite__LegacyServerResponse Dqlite__LegacyServerResponse;
 typedef struct Dqlite__WelcomeResponse Dqlite__WelcomeResponse;
 typedef struct Dqlite__Server Dqlite__Server;
 typedef struct Dqlite__ServersResponse Dqlite__ServersResponse;
+typedef struct Dqlite__NodeReport Dqlite__NodeReport;
+typedef struct Dqlite__MemberReport Dqlite__MemberReport;
+typedef struct Dqlite__DatabaseReport Dqlite__DatabaseReport;
 typedef struct Dqlite__CopyReport Dqlite__CopyReport;
 typedef struct Dqlite__DatabaseDigest Dqlite__DatabaseDigest;
 typedef struct Dqlite__DatabaseResponse Dqlite__DatabaseResponse;
@@ -388,10 +391,18 @@ struct  Dqlite__AssignRequest
    * The new role.
    */
   Dqlite__ServerRole role;
+  /*
+   * Whether the cluster may change the role later, to replace an absent voter with a standby. Needs version 3.
+   */
+  protobuf_c_boolean automatic;
+  /*
+   * Whether the request also succeeds if the server already has the role.
+   */
+  protobuf_c_boolean accepts_same_role;
 };
 #define DQLITE__ASSIGN_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__assign_request__descriptor) \
-    , 0, DQLITE__SERVER_ROLE__SERVER_ROLE_VOTER }
+    , 0, DQLITE__SERVER_ROLE__SERVER_ROLE_VOTER, 0, 0 }
 
 
 /*
@@ -475,10 +486,14 @@ struct  Dqlite__ClusterRequest
    * Asks for the names of the databases. Any node responds, once it has applied all committed entries.
    */
   protobuf_c_boolean lists_databases;
+  /*
+   * Asks the node for a NodeReport about itself. Any node responds, even without a leader.
+   */
+  protobuf_c_boolean reports_status;
 };
 #define DQLITE__CLUSTER_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_request__descriptor) \
-    , 0, 0, 0, 0, 0, 0 }
+    , 0, 0, 0, 0, 0, 0, 0 }
 
 
 /*
@@ -670,10 +685,181 @@ struct  Dqlite__ServersResponse
    */
   size_t n_databases;
   char **databases;
+  /*
+   * One report if the request has set `reports_status`. None if the node is too old for it.
+   */
+  size_t n_reports;
+  Dqlite__NodeReport **reports;
 };
 #define DQLITE__SERVERS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__servers_response__descriptor) \
-    , 0,NULL, 0, 0,NULL, 0, 0,NULL }
+    , 0,NULL, 0, 0,NULL, 0, 0,NULL, 0,NULL }
+
+
+/*
+ * The state of one node, and its view of the cluster.
+ */
+struct  Dqlite__NodeReport
+{
+  ProtobufCMessage base;
+  /*
+   * Raft ID of the node.
+   */
+  uint64_t server_id;
+  /*
+   * Address at which the node expects others to reach it.
+   */
+  char *address;
+  /*
+   * Random number that identifies the node's cluster. Zero if it has none.
+   */
+  uint64_t cluster_number;
+  /*
+   * The version of the cluster.
+   */
+  uint64_t cluster_version;
+  /*
+   * The version of the node's program.
+   */
+  char *program_version;
+  /*
+   * The node's current term.
+   */
+  uint64_t term;
+  /*
+   * Raft ID of the leader. Zero if the node knows none.
+   */
+  uint64_t leader_id;
+  /*
+   * Whether the node is the leader and serves clients.
+   */
+  protobuf_c_boolean serving;
+  /*
+   * Index of the last entry that the node knows to be committed.
+   */
+  uint64_t commit_index;
+  /*
+   * Index of the last entry that the node has applied.
+   */
+  uint64_t applied_index;
+  /*
+   * The members, in the order of the cluster configuration.
+   */
+  size_t n_members;
+  Dqlite__MemberReport **members;
+  /*
+   * A human-readable description of a problem with the node's data or disk, or empty.
+   */
+  char *problem;
+  /*
+   * Bytes that the node can still use on the disk of its data directory.
+   */
+  uint64_t disk_free;
+  /*
+   * Size of that disk in bytes. Zero if it is unknown.
+   */
+  uint64_t disk_size;
+  /*
+   * Size of the node's log in bytes.
+   */
+  uint64_t log_size;
+  /*
+   * The node's databases in order, except for empty and deleted ones.
+   */
+  size_t n_databases;
+  Dqlite__DatabaseReport **databases;
+  /*
+   * Milliseconds since the node's last complete scheduled backup, at least 1. Zero if it has none.
+   */
+  uint64_t backup_age_ms;
+  /*
+   * The node's failure domain.
+   */
+  uint64_t failure_domain;
+  /*
+   * The node's weight.
+   */
+  uint64_t weight;
+};
+#define DQLITE__NODE_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0 }
+
+
+/*
+ * A member, as the reporting node knows it.
+ */
+struct  Dqlite__MemberReport
+{
+  ProtobufCMessage base;
+  /*
+   * Raft ID of the member.
+   */
+  uint64_t server_id;
+  /*
+   * Address at which the member listens.
+   */
+  char *address;
+  /*
+   * Role of the member.
+   */
+  Dqlite__ServerRole role;
+  /*
+   * Whether the member becomes a voter as soon as it has caught up.
+   */
+  protobuf_c_boolean awaits_vote;
+  /*
+   * Whether the cluster may change the member's role.
+   */
+  protobuf_c_boolean automatic;
+  /*
+   * Whether the reporting node is the leader and sends entries to the member. Only then the next fields are set.
+   */
+  protobuf_c_boolean follows;
+  /*
+   * Number of committed entries that the member is not known to have stored.
+   */
+  uint64_t lag;
+  /*
+   * Milliseconds since the member last responded, or since the leader began to contact it.
+   */
+  uint64_t silence_ms;
+  /*
+   * Whether the member needs entries that the leader's log no longer has.
+   */
+  protobuf_c_boolean needs_snapshot;
+  /*
+   * Whether the member has reported damaged or lost data.
+   */
+  protobuf_c_boolean damaged;
+  /*
+   * A human-readable reason why the leader's last attempt to connect failed, or empty.
+   */
+  char *connection_error;
+};
+#define DQLITE__MEMBER_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__member_report__descriptor) \
+    , 0, (char *)protobuf_c_empty_string, DQLITE__SERVER_ROLE__SERVER_ROLE_VOTER, 0, 0, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string }
+
+
+/*
+ * A database on the reporting node.
+ */
+struct  Dqlite__DatabaseReport
+{
+  ProtobufCMessage base;
+  /*
+   * Name of the database.
+   */
+  char *name;
+  /*
+   * Size of its file in bytes. The newest changes are only in the log, until the next checkpoint.
+   */
+  uint64_t file_size;
+};
+#define DQLITE__DATABASE_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__database_report__descriptor) \
+    , (char *)protobuf_c_empty_string, 0 }
 
 
 /*
@@ -1437,6 +1623,63 @@ Dqlite__ServersResponse *
 void   dqlite__servers_response__free_unpacked
                      (Dqlite__ServersResponse *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__NodeReport methods */
+void   dqlite__node_report__init
+                     (Dqlite__NodeReport         *message);
+size_t dqlite__node_report__get_packed_size
+                     (const Dqlite__NodeReport   *message);
+size_t dqlite__node_report__pack
+                     (const Dqlite__NodeReport   *message,
+                      uint8_t             *out);
+size_t dqlite__node_report__pack_to_buffer
+                     (const Dqlite__NodeReport   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__NodeReport *
+       dqlite__node_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__node_report__free_unpacked
+                     (Dqlite__NodeReport *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__MemberReport methods */
+void   dqlite__member_report__init
+                     (Dqlite__MemberReport         *message);
+size_t dqlite__member_report__get_packed_size
+                     (const Dqlite__MemberReport   *message);
+size_t dqlite__member_report__pack
+                     (const Dqlite__MemberReport   *message,
+                      uint8_t             *out);
+size_t dqlite__member_report__pack_to_buffer
+                     (const Dqlite__MemberReport   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__MemberReport *
+       dqlite__member_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__member_report__free_unpacked
+                     (Dqlite__MemberReport *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__DatabaseReport methods */
+void   dqlite__database_report__init
+                     (Dqlite__DatabaseReport         *message);
+size_t dqlite__database_report__get_packed_size
+                     (const Dqlite__DatabaseReport   *message);
+size_t dqlite__database_report__pack
+                     (const Dqlite__DatabaseReport   *message,
+                      uint8_t             *out);
+size_t dqlite__database_report__pack_to_buffer
+                     (const Dqlite__DatabaseReport   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__DatabaseReport *
+       dqlite__database_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__database_report__free_unpacked
+                     (Dqlite__DatabaseReport *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__CopyReport methods */
 void   dqlite__copy_report__init
                      (Dqlite__CopyReport         *message);
@@ -1710,6 +1953,15 @@ typedef void (*Dqlite__Server_Closure)
 typedef void (*Dqlite__ServersResponse_Closure)
                  (const Dqlite__ServersResponse *message,
                   void *closure_data);
+typedef void (*Dqlite__NodeReport_Closure)
+                 (const Dqlite__NodeReport *message,
+                  void *closure_data);
+typedef void (*Dqlite__MemberReport_Closure)
+                 (const Dqlite__MemberReport *message,
+                  void *closure_data);
+typedef void (*Dqlite__DatabaseReport_Closure)
+                 (const Dqlite__DatabaseReport *message,
+                  void *closure_data);
 typedef void (*Dqlite__CopyReport_Closure)
                  (const Dqlite__CopyReport *message,
                   void *closure_data);
@@ -1775,6 +2027,9 @@ extern const ProtobufCMessageDescriptor dqlite__legacy_server_response__descript
 extern const ProtobufCMessageDescriptor dqlite__welcome_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__server__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__servers_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__node_report__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__member_report__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__database_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__copy_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__database_digest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__database_response__descriptor;

@@ -39,6 +39,7 @@ typedef struct Dqlite__SnapshotFailed Dqlite__SnapshotFailed;
 typedef struct Dqlite__ClusterMember Dqlite__ClusterMember;
 typedef struct Dqlite__ClusterConfiguration Dqlite__ClusterConfiguration;
 typedef struct Dqlite__VersionedConfiguration Dqlite__VersionedConfiguration;
+typedef struct Dqlite__VersionedMember Dqlite__VersionedMember;
 typedef struct Dqlite__RaftServer Dqlite__RaftServer;
 typedef struct Dqlite__RaftConfiguration Dqlite__RaftConfiguration;
 
@@ -694,11 +695,43 @@ struct  Dqlite__VersionedConfiguration
    * The members.
    */
   size_t n_members;
-  Dqlite__ClusterMember **members;
+  Dqlite__VersionedMember **members;
 };
 #define DQLITE__VERSIONED_CONFIGURATION__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__versioned_configuration__descriptor) \
     , 0, 0, 0, 0,NULL }
+
+
+/*
+ * A member of a cluster, from version 3 on.
+ */
+struct  Dqlite__VersionedMember
+{
+  ProtobufCMessage base;
+  /*
+   * Raft ID of the member.
+   */
+  uint64_t server_id;
+  /*
+   * Address at which the member listens.
+   */
+  char *address;
+  /*
+   * Role of the member.
+   */
+  Dqlite__RaftRole role;
+  /*
+   * Random number that identifies the member's data directory, as in ClusterMember.
+   */
+  uint64_t directory_id;
+  /*
+   * The sum of 1 if the member becomes a voter when it has caught up, and 2 if the cluster may change its role.
+   */
+  uint32_t flags;
+};
+#define DQLITE__VERSIONED_MEMBER__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__versioned_member__descriptor) \
+    , 0, (char *)protobuf_c_empty_string, DQLITE__RAFT_ROLE__RAFT_ROLE_STANDBY, 0, 0 }
 
 
 /*
@@ -1202,6 +1235,25 @@ Dqlite__VersionedConfiguration *
 void   dqlite__versioned_configuration__free_unpacked
                      (Dqlite__VersionedConfiguration *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__VersionedMember methods */
+void   dqlite__versioned_member__init
+                     (Dqlite__VersionedMember         *message);
+size_t dqlite__versioned_member__get_packed_size
+                     (const Dqlite__VersionedMember   *message);
+size_t dqlite__versioned_member__pack
+                     (const Dqlite__VersionedMember   *message,
+                      uint8_t             *out);
+size_t dqlite__versioned_member__pack_to_buffer
+                     (const Dqlite__VersionedMember   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__VersionedMember *
+       dqlite__versioned_member__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__versioned_member__free_unpacked
+                     (Dqlite__VersionedMember *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__RaftServer methods */
 void   dqlite__raft_server__init
                      (Dqlite__RaftServer         *message);
@@ -1314,6 +1366,9 @@ typedef void (*Dqlite__ClusterConfiguration_Closure)
 typedef void (*Dqlite__VersionedConfiguration_Closure)
                  (const Dqlite__VersionedConfiguration *message,
                   void *closure_data);
+typedef void (*Dqlite__VersionedMember_Closure)
+                 (const Dqlite__VersionedMember *message,
+                  void *closure_data);
 typedef void (*Dqlite__RaftServer_Closure)
                  (const Dqlite__RaftServer *message,
                   void *closure_data);
@@ -1352,6 +1407,7 @@ extern const ProtobufCMessageDescriptor dqlite__snapshot_failed__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cluster_member__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cluster_configuration__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__versioned_configuration__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__versioned_member__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__raft_server__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__raft_configuration__descriptor;
 

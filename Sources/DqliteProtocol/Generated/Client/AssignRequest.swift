@@ -9,6 +9,10 @@ public struct AssignRequest: Hashable, Sendable {
     public var serverID: UInt64
     /// The new role.
     public var role: ServerRole
+    /// Whether the cluster may change the role later, to replace an absent voter with a standby. Needs version 3.
+    public var automatic: Bool = false
+    /// Whether the request also succeeds if the server already has the role.
+    public var acceptsSameRole: Bool = false
 
     @inlinable
     public init(serverID: UInt64 = 0, role: ServerRole = .voter) {
@@ -31,7 +35,13 @@ extension AssignRequest: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        16
+        if self.automatic {
+            throw WireEncodingError(.protobufOnly, field: "AssignRequest.automatic")
+        }
+        if self.acceptsSameRole {
+            throw WireEncodingError(.protobufOnly, field: "AssignRequest.acceptsSameRole")
+        }
+        return 16
     }
 
     @inlinable
@@ -44,6 +54,16 @@ extension AssignRequest: DqliteMessage {
     public init(dqlite reader: inout WordReader, revision: UInt8) throws(WireError) {
         self.serverID = try reader.word()
         self.role = reader.isAtEnd ? .voter : ServerRole(rawValue: try reader.halfInWord())
+        self.automatic = false
+        self.acceptsSameRole = false
+    }
+
+    @inlinable
+    public func reduced(to revision: UInt8) -> Self {
+        var message = self
+        message.automatic = false
+        message.acceptsSameRole = false
+        return message
     }
 }
 
@@ -55,6 +75,8 @@ extension AssignRequest: ProtobufMessage {
         var size = 0
         if self.serverID != 0 { size &+= 1 &+ varintSize(self.serverID) }
         if self.role.rawValue != 0 { size &+= 1 &+ varintSize(UInt64(self.role.rawValue)) }
+        if self.automatic { size &+= 2 }
+        if self.acceptsSameRole { size &+= 2 }
         return size
     }
 
@@ -62,6 +84,8 @@ extension AssignRequest: ProtobufMessage {
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.serverID != 0 { writer.varint(self.serverID, key: ProtobufKey.serverID) }
         if self.role.rawValue != 0 { writer.varint(UInt64(self.role.rawValue), key: ProtobufKey.role) }
+        if self.automatic { writer.varint(1, key: ProtobufKey.automatic) }
+        if self.acceptsSameRole { writer.varint(1, key: ProtobufKey.acceptsSameRole) }
     }
 
     @inlinable
@@ -71,6 +95,8 @@ extension AssignRequest: ProtobufMessage {
             switch key {
             case ProtobufKey.serverID: self.serverID = try reader.varint()
             case ProtobufKey.role: self.role = ServerRole(rawValue: UInt32(truncatingIfNeeded: try reader.varint()))
+            case ProtobufKey.automatic: self.automatic = try reader.varint() != 0
+            case ProtobufKey.acceptsSameRole: self.acceptsSameRole = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -82,5 +108,7 @@ extension AssignRequest {
     public enum ProtobufKey {
         @inlinable public static var serverID: UInt32 { 8 }
         @inlinable public static var role: UInt32 { 16 }
+        @inlinable public static var automatic: UInt32 { 24 }
+        @inlinable public static var acceptsSameRole: UInt32 { 32 }
     }
 }

@@ -18,6 +18,8 @@ public struct ClusterRequest: Hashable, Sendable {
     public var readsPages: Bool = false
     /// Asks for the names of the databases. Any node responds, once it has applied all committed entries.
     public var listsDatabases: Bool = false
+    /// Asks the node for a NodeReport about itself. Any node responds, even without a leader.
+    public var reportsStatus: Bool = false
 
     @inlinable
     public init(format: UInt64 = 0) {
@@ -55,6 +57,9 @@ extension ClusterRequest: DqliteMessage {
         if self.listsDatabases {
             throw WireEncodingError(.protobufOnly, field: "ClusterRequest.listsDatabases")
         }
+        if self.reportsStatus {
+            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.reportsStatus")
+        }
         return 8
     }
 
@@ -71,6 +76,7 @@ extension ClusterRequest: DqliteMessage {
         self.copyIndex = 0
         self.readsPages = false
         self.listsDatabases = false
+        self.reportsStatus = false
     }
 
     @inlinable
@@ -81,6 +87,7 @@ extension ClusterRequest: DqliteMessage {
         message.copyIndex = 0
         message.readsPages = false
         message.listsDatabases = false
+        message.reportsStatus = false
         return message
     }
 }
@@ -97,6 +104,7 @@ extension ClusterRequest: ProtobufMessage {
         if self.copyIndex != 0 { size &+= 1 &+ varintSize(self.copyIndex) }
         if self.readsPages { size &+= 2 }
         if self.listsDatabases { size &+= 2 }
+        if self.reportsStatus { size &+= 2 }
         return size
     }
 
@@ -108,6 +116,7 @@ extension ClusterRequest: ProtobufMessage {
         if self.copyIndex != 0 { writer.varint(self.copyIndex, key: ProtobufKey.copyIndex) }
         if self.readsPages { writer.varint(1, key: ProtobufKey.readsPages) }
         if self.listsDatabases { writer.varint(1, key: ProtobufKey.listsDatabases) }
+        if self.reportsStatus { writer.varint(1, key: ProtobufKey.reportsStatus) }
     }
 
     @inlinable
@@ -121,6 +130,7 @@ extension ClusterRequest: ProtobufMessage {
             case ProtobufKey.copyIndex: self.copyIndex = try reader.varint()
             case ProtobufKey.readsPages: self.readsPages = try reader.varint() != 0
             case ProtobufKey.listsDatabases: self.listsDatabases = try reader.varint() != 0
+            case ProtobufKey.reportsStatus: self.reportsStatus = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -136,5 +146,6 @@ extension ClusterRequest {
         @inlinable public static var copyIndex: UInt32 { 32 }
         @inlinable public static var readsPages: UInt32 { 40 }
         @inlinable public static var listsDatabases: UInt32 { 48 }
+        @inlinable public static var reportsStatus: UInt32 { 56 }
     }
 }

@@ -15,6 +15,8 @@ public struct ServersResponse: Hashable, Sendable {
     public var listsDatabases: Bool = false
     /// The names of the databases in order, except for empty and deleted ones.
     public var databases: [String] = []
+    /// One report if the request has set `reports_status`. None if the node is too old for it.
+    public var reports: [NodeReport] = []
 
     @inlinable
     public init(servers: [Server] = []) {
@@ -48,6 +50,9 @@ extension ServersResponse: DqliteMessage {
         if !self.databases.isEmpty {
             throw WireEncodingError(.protobufOnly, field: "ServersResponse.databases")
         }
+        if !self.reports.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "ServersResponse.reports")
+        }
         for element in self.servers { size &+= try element.dqliteEncodedSize(revision: revision) }
         return size
     }
@@ -68,6 +73,7 @@ extension ServersResponse: DqliteMessage {
         self.copies = []
         self.listsDatabases = false
         self.databases = []
+        self.reports = []
     }
 
     @inlinable
@@ -78,6 +84,7 @@ extension ServersResponse: DqliteMessage {
         message.copies = []
         message.listsDatabases = false
         message.databases = []
+        message.reports = []
         return message
     }
 }
@@ -93,6 +100,7 @@ extension ServersResponse: ProtobufMessage {
         for element in self.copies { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         if self.listsDatabases { size &+= 2 }
         for element in self.databases { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
+        for element in self.reports { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         return size
     }
 
@@ -103,6 +111,7 @@ extension ServersResponse: ProtobufMessage {
         for element in self.copies { writer.message(element, key: ProtobufKey.copies) }
         if self.listsDatabases { writer.varint(1, key: ProtobufKey.listsDatabases) }
         for element in self.databases { writer.string(element, key: ProtobufKey.databases) }
+        for element in self.reports { writer.message(element, key: ProtobufKey.reports) }
     }
 
     @inlinable
@@ -121,6 +130,9 @@ extension ServersResponse: ProtobufMessage {
             case ProtobufKey.databases:
                 reader.reserveCapacity(of: &self.databases, key: key)
                 self.databases.append(try reader.string())
+            case ProtobufKey.reports:
+                reader.reserveCapacity(of: &self.reports, key: key)
+                self.reports.append(try reader.nestedMessage())
             default: try reader.skip(key)
             }
         }
@@ -135,5 +147,6 @@ extension ServersResponse {
         @inlinable public static var copies: UInt32 { 26 }
         @inlinable public static var listsDatabases: UInt32 { 32 }
         @inlinable public static var databases: UInt32 { 42 }
+        @inlinable public static var reports: UInt32 { 50 }
     }
 }

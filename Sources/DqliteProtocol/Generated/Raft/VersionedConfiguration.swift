@@ -12,14 +12,14 @@ public struct VersionedConfiguration: Hashable, Sendable {
     /// Random number that identifies the cluster.
     public var clusterNumber: UInt64
     /// The members.
-    public var members: [ClusterMember]
+    public var members: [VersionedMember]
 
     @inlinable
     public init(
         version: UInt32 = 0,
         clusterCreated: UInt64 = 0,
         clusterNumber: UInt64 = 0,
-        members: [ClusterMember] = []
+        members: [VersionedMember] = []
     ) {
         self.version = version
         self.clusterCreated = clusterCreated
@@ -67,7 +67,7 @@ extension VersionedConfiguration: DqliteMessage {
         let membersCount = try reader.count(elementSize: 19)
         self.members = []
         self.members.reserveCapacity(membersCount)
-        for _ in 0..<membersCount { self.members.append(try ClusterMember(dqlite: &reader, revision: revision)) }
+        for _ in 0..<membersCount { self.members.append(try VersionedMember(dqlite: &reader, revision: revision)) }
         try reader.align(from: start)
     }
 }

@@ -1,0 +1,151 @@
+import DqliteProtocol
+
+/// The responses of nodes to a request for their reports, and the status that follows from them.
+struct ClusterSurvey: Sendable {
+    /// The response from one address.
+    struct Answer: Sendable {
+        var address: DqliteAddress
+        /// For a node that is too old to report, this contains only the members and the leader.
+        var report: NodeReport
+        var isOld: Bool { self.report.programVersion.isEmpty }
+    }
+
+    /// The lag above which a member is not healthy, in entries.
+    private static let tolerableLag: UInt64 = 1000
+    /// The silence after which a member that responds to the caller counts as cut off from the leader.
+    private static let tolerableSilence = Duration.seconds(3)
+
+    var answers: [Answer] = []
+    /// Why the other addresses have given no answer.
+    var failures: [DqliteAddress: String] = [:]
+    /// How much earlier than the leader's report the last attempt to reach a member has failed.
+    var sinceFailures = Duration.zero
+
+    /// The answer of the leader, or otherwise that of the node with the newest data. If the addresses belong to several
+    /// clusters, the first one counts.
+    var best: Answer? {
+        let known = self.answers.filter { !$0.report.members.isEmpty }
+        let cluster = known.first { !$0.isOld }?.report.clusterNumber
+        func rank(_ report: NodeReport) -> (Int, UInt64, UInt64) {
+            (report.serving ? 1 : 0, report.serving ? report.term : 0, report.commitIndex)
+        }
+        return known.filter { $0.isOld || $0.report.clusterNumber == cluster }.max { rank($0.report) < rank($1.report) }
+    }
+
+    /// The addresses of the members that have not been asked yet.
+    var unasked: [DqliteAddress] {
+        (self.best?.report.members ?? []).filter { self.answer(of: $0) == nil }
+            .compactMap { DqliteAddress($0.address) }
+            .filter { address in self.failures[address] == nil && !self.answers.contains { $0.address == address } }
+    }
+
+    /// Whether the leader has recently heard from a member that does not respond to the caller. Either the member has
+    /// just failed, or only the caller cannot reach it.
+    var isAmbiguous: Bool {
+        self.best?.report.members.contains { member in
+            member.follows && member.silence < Self.tolerableSilence && self.answer(of: member) == nil
+        } ?? false
+    }
+
+    /// Returns the answer of a member. A forwarded port can lead to it, and another node can have taken its address.
+    private func answer(of member: MemberReport) -> Answer? {
+        let cluster = self.best?.report.clusterNumber ?? 0
+        return self.answers.first { answer in
+            let number = answer.report.clusterNumber
+            return answer.report.serverID == member.serverID
+                && (number == cluster || number == 0 || cluster == 0)
+        }
+    }
+
+    /// The status, or `nil` if no node knows a cluster.
+    var status: DqliteClusterStatus? {
+        guard let best = self.best else { return nil }
+        var status = DqliteClusterStatus()
+        if best.report.serving { (status.leader, status.leaderAddress) = (best.report.serverID, best.address) }
+        status.version = self.answers.first { !$0.isOld && $0.report.clusterVersion > 0 }
+            .map { Int(clamping: best.isOld ? $0.report.clusterVersion : best.report.clusterVersion) }
+        let reporter = best.isOld ? self.answers.first { !$0.isOld } : best
+        status.databases = (reporter?.report.databases ?? []).map { .init(name: $0.name, fileSize: $0.fileSize) }
+        status.members = best.report.members.map { self.member($0, best.report) }
+        status.summary = status.leader == nil ? self.summaryWithoutLeader(status) : Self.summary(status)
+        return status
+    }
+
+    private func member(_ view: MemberReport, _ best: NodeReport) -> DqliteClusterStatus.Member {
+        var member = DqliteClusterStatus.Member(
+            id: view.serverID, address: view.address, role: DqliteRole(view.role) ?? .spare,
+            isAutomatic: view.automatic, awaitsVote: view.awaitsVote)
+        if view.follows { (member.lag, member.lastContact) = (view.lag, view.silence) }
+        if best.serving, best.serverID == member.id { member.lag = 0 }
+        let answer = self.answer(of: view)
+        if let answer, !answer.isOld {
+            let report = answer.report
+            (member.version, member.failureDomain, member.weight) = (
+                report.programVersion, report.failureDomain, report.weight
+            )
+            if report.diskSize > 0 { (member.freeDiskSpace, member.diskSize) = (report.diskFree, report.diskSize) }
+            if report.backupAgeMilliseconds > 0 { member.backupAge = .milliseconds(report.backupAgeMilliseconds) }
+        }
+        if let (health, problem) = self.problem(of: view, answer?.report, best) {
+            (member.health, member.problem) = (health, problem)
+        }
+        return member
+    }
+
+    /// - Parameter own: The member's report about itself.
+    private func problem(
+        of view: MemberReport, _ own: NodeReport?, _ best: NodeReport
+    ) -> (DqliteClusterStatus.Health, String)? {
+        if own == nil, !view.follows || view.silence >= self.sinceFailures {
+            guard let address = DqliteAddress(view.address) else { return (.down, "its address is not valid") }
+            return (.down, self.failures[address] ?? "another node has its address")
+        }
+        if let own, !own.problem.isEmpty { return (.failing, own.problem) }
+        if view.role == .spare { return nil }
+        if view.follows, view.silence > Self.tolerableSilence {
+            let reason = view.connectionError.isEmpty ? "" : ": " + view.connectionError
+            return (.disconnected, "the leader gets no response from it" + reason)
+        }
+        if view.damaged { return (.failing, "its data is damaged or lost") }
+        if own?.members.isEmpty == true { return (best.serving ? .lagging : .failing, "it has no data") }
+        if view.needsSnapshot { return (.lagging, "it needs a snapshot") }
+        if view.lag > Self.tolerableLag { return (.lagging, "it lacks \(view.lag) entries") }
+        if view.awaitsVote { return (.lagging, "it gets its vote when it has caught up") }
+        // Without the leader's report, only the member itself can say whether it has contact.
+        let isUnconfirmed = !view.follows && own?.leaderID == 0 && (view.role == .voter || !best.serving)
+        return isUnconfirmed ? (.disconnected, "it knows no leader") : nil
+    }
+
+    private static func summary(_ status: DqliteClusterStatus) -> String {
+        let count = status.tolerableFailures
+        let ill = status.members.filter { $0.hasSeat && $0.health != .healthy }
+        var sentence = "The cluster survives the loss of \(count) more \(count == 1 ? "node" : "nodes")."
+        if count == 0 { sentence = "The cluster does not survive the loss of another node." }
+        let down = ill.filter { $0.health == .down }.map(\.address)
+        if !down.isEmpty { return sentence + " Start or replace \(down.joined(separator: " and "))." }
+        return count == 0 && ill.isEmpty ? sentence + " That takes three voters." : sentence
+    }
+
+    private func summaryWithoutLeader(_ status: DqliteClusterStatus) -> String {
+        let voters = status.members.filter { $0.role == .voter }
+        let down = voters.filter { $0.health == .down }
+        if let leader = down.first(where: { member in self.answers.contains { $0.report.leaderID == member.id } }) {
+            return "The leader at \(leader.address) does not respond. If it has failed, the others notice that within "
+                + "seconds. Otherwise, use an address at which it can be reached from here."
+        }
+        let able = voters.count { $0.health != .down && $0.health != .failing }
+        let missing = voters.count / 2 + 1 - able
+        guard missing > 0 else {
+            return "The cluster has no leader, although a majority of the voters responds. If this lasts longer than "
+                + "an election, check that the nodes reach each other, and read their logs."
+        }
+        let start = "The cluster has no leader, because only \(able) of its \(voters.count) voters can vote. "
+        guard down.count >= missing else { return start + #"See "A majority is lost" in docs/operations.md."# }
+        return start + "Start \(missing) of these: \(down.map(\.address).joined(separator: ", ")). "
+            + #"If they are lost forever, see "A majority is lost" in docs/operations.md."#
+    }
+}
+
+extension MemberReport {
+    fileprivate var silence: Duration { .milliseconds(self.silenceMilliseconds) }
+}

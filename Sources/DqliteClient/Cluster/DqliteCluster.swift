@@ -1,0 +1,137 @@
+import DqliteProtocol
+public import Logging
+public import NIOCore
+public import NIOPosix
+import Synchronization
+
+/// Shows and changes the members of a cluster.
+///
+/// ```swift
+/// let status = try await DqliteCluster(members: addresses, logger: logger).status()
+/// ```
+/// It is not a service, because each call opens and closes its own connections. See `docs/operations.md`.
+public struct DqliteCluster: Sendable {
+    /// How long a node may take to accept a connection, and then to report.
+    private static let timeout = Duration.seconds(2)
+
+    private let addresses: [DqliteAddress]
+    private let configuration: DqliteConnectionConfiguration
+    private let eventLoopGroup: any EventLoopGroup
+    private let logger: Logger
+
+    /// - Parameters:
+    ///   - members: The addresses of one or more nodes. The calls learn the others from them.
+    ///   - configuration: The configuration of the connections, except for their encoding and their timeouts.
+    ///   - eventLoopGroup: The event loops for the connections.
+    ///   - logger: The logger, which gets messages at the levels trace and debug.
+    public init(
+        members: [DqliteAddress], configuration: DqliteConnectionConfiguration = DqliteConnectionConfiguration(),
+        eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, logger: Logger
+    ) {
+        var configuration = configuration
+        configuration.encoding = .protobuf
+        (configuration.connectTimeout, configuration.callTimeout) = (Self.timeout, Self.timeout)
+        self.addresses = members.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+        self.configuration = configuration
+        self.eventLoopGroup = eventLoopGroup
+        self.logger = logger
+    }
+
+    /// Asks all members for their state. This needs no leader, and waits 2 seconds for a node that does not respond.
+    ///
+    /// - Throws: ``DqliteError/Code-swift.struct/connectFailed`` if no node that belongs to a cluster responds. The
+    ///   message names each address with its error.
+    public func status() async throws(DqliteError) -> DqliteClusterStatus {
+        var survey = ClusterSurvey()
+        await self.ask(self.addresses, &survey)
+        // A follower's list of members can be outdated, so the leader may name further ones.
+        for _ in 0..<2 { await self.ask(survey.unasked, &survey) }
+        if survey.isAmbiguous, let leader = survey.best?.address {
+            survey.sinceFailures = .milliseconds(600)
+            try? await Task.sleep(for: survey.sinceFailures)
+            survey.answers.removeAll { $0.address == leader }
+            await self.ask([leader], &survey)
+        }
+        if Task.isCancelled { throw DqliteError(.cancelled) }
+        if let status = survey.status { return status }
+        let causes = self.addresses.map { "\n  \($0): \(survey.failures[$0] ?? "it is not in a cluster yet")" }
+        throw DqliteError(.connectFailed, message: "no member of a cluster responds" + causes.joined())
+    }
+
+    /// Adds the answers from these addresses to a survey, in the order of the addresses.
+    private func ask(_ addresses: [DqliteAddress], _ survey: inout ClusterSurvey) async {
+        let results = Results()
+        await withDiscardingTaskGroup { group in
+            for address in addresses {
+                group.addTask {
+                    do throws(DqliteError) {
+                        let report = try await self.report(of: address)
+                        results.reports.withLock { $0[address] = report }
+                    } catch {
+                        results.failures.withLock { $0[address] = Self.reason(for: error) }
+                    }
+                }
+            }
+        }
+        let reports = results.reports.withLock { $0 }
+        survey.answers += addresses.compactMap { address in reports[address].map { .init(address: address, report: $0) }
+        }
+        survey.failures.merge(results.failures.withLock { $0 }) { $1 }
+    }
+
+    private final class Results: Sendable {
+        let reports = Mutex<[DqliteAddress: NodeReport]>([:])
+        let failures = Mutex<[DqliteAddress: String]>([:])
+    }
+
+    func report(of address: DqliteAddress) async throws(DqliteError) -> NodeReport {
+        try await self.withConnection(to: address) { connection throws(DqliteError) in
+            var request = ClusterRequest(format: 1)
+            request.reportsStatus = true
+            let response = try await connection.ask(request, .defaults)
+            if let report = response.reports.first { return report }
+            // An older node names itself as the leader only while it serves clients.
+            var report = NodeReport()
+            report.members = response.servers.map {
+                MemberReport(serverID: $0.serverID, address: $0.address, role: $0.role)
+            }
+            report.serverID = response.servers.first { $0.address == address.description }?.serverID ?? 0
+            report.leaderID = try await connection.ask(LeaderRequest(), .defaults).serverID
+            report.serving = report.leaderID != 0 && report.leaderID == report.serverID
+            return report
+        }
+    }
+
+    func withConnection<Value>(
+        to address: DqliteAddress, _ body: (DqliteConnection) async throws(DqliteError) -> Value
+    ) async throws(DqliteError) -> Value {
+        let connection = try await DqliteConnection.connect(
+            to: address, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger)
+        do {
+            let value = try await body(connection)
+            await connection.close()
+            return value
+        } catch {
+            await connection.close()
+            throw error
+        }
+    }
+
+    static func reason(for error: DqliteError) -> String {
+        switch error.code {
+        case .connectFailed: "it accepts no connection"
+        case .connectionClosed: "it closes the connection"
+        case .deadlineExceeded: "it does not respond"
+        default: error.server?.message ?? error.message ?? "\(error.code)"
+        }
+    }
+}
+
+extension DqliteClient {
+    /// Shows and changes the members of the cluster, at the addresses that this client knows now.
+    public var cluster: DqliteCluster {
+        DqliteCluster(
+            members: self.board.members + self.configuration.seeds, configuration: self.configuration.connection,
+            eventLoopGroup: self.dialer.eventLoopGroup, logger: self.logger)
+    }
+}

@@ -1,0 +1,87 @@
+/// The state of all members of a cluster, as ``DqliteCluster/status()`` has found it.
+public struct DqliteClusterStatus: Hashable, Sendable {
+    /// How well a member works. Later versions may add values.
+    public struct Health: Hashable, Sendable, CustomStringConvertible {
+        /// The name of the value, such as "healthy".
+        public let description: String
+
+        /// The member responds, and has the data that its role requires.
+        public static let healthy = Health(description: "healthy")
+        /// The member lacks more than 1,000 entries, needs a snapshot, or does not have its vote yet.
+        public static let lagging = Health(description: "lagging")
+        /// The member's data is damaged or lost, or its disk is full.
+        public static let failing = Health(description: "failing")
+        /// The member responds to the caller, but has no contact with a leader.
+        public static let disconnected = Health(description: "disconnected")
+        /// The member responds neither to the caller nor to the leader.
+        public static let down = Health(description: "down")
+    }
+
+    /// A member. Its own figures are `nil` if it does not respond to the caller, or runs an older program.
+    public struct Member: Hashable, Sendable, Identifiable {
+        public var id: UInt64
+        /// The address in the configuration of the cluster, which a client may have set to any text.
+        public var address: String
+        public var role: DqliteRole
+        /// Whether the cluster may change the role, to replace an absent voter with a standby.
+        public var isAutomatic = false
+        /// Whether the member becomes a voter as soon as it has caught up.
+        public var awaitsVote = false
+        public var health = Health.healthy
+        /// A human-readable reason why the member is not healthy.
+        public var problem: String?
+        /// The number of committed entries that the member lacks, or `nil` if no leader sends it entries.
+        public var lag: UInt64?
+        /// The time since the member last responded to the leader, or `nil` if no leader sends it entries. For a member
+        /// that has never responded to this leader, it is the time since the election.
+        public var lastContact: Duration?
+        /// The version of the member's program.
+        public var version: String?
+        /// The free space on the disk of the member's data directory, in bytes.
+        public var freeDiskSpace: UInt64?
+        /// The size of that disk, in bytes.
+        public var diskSize: UInt64?
+        /// The age of the member's last scheduled backup, or `nil` if it has none.
+        public var backupAge: Duration?
+        public var failureDomain: UInt64?
+        public var weight: UInt64?
+
+        var hasSeat: Bool { self.role == .voter || self.awaitsVote }
+    }
+
+    /// A database that is neither empty nor deleted.
+    public struct Database: Hashable, Sendable {
+        public var name: String
+        /// The size of its file in bytes, without the changes since the last checkpoint.
+        public var fileSize: UInt64
+    }
+
+    /// The members, in the order in which they joined.
+    public var members: [Member] = []
+    /// The ID of the leader, or `nil` if the caller has reached none that serves clients.
+    public var leader: UInt64?
+    /// The version of the cluster, or `nil` if the nodes are too old to report it. See `docs/upgrading.md`.
+    public var version: Int?
+    /// The databases of the leader. Without a leader, those of the node with the newest data.
+    public var databases: [Database] = []
+    /// A sentence about the state of the cluster, followed by advice if something is wrong.
+    public var summary = ""
+    /// The address at which the caller has reached the leader.
+    var leaderAddress: DqliteAddress?
+
+    /// Whether the cluster has a leader, and all voters are healthy, including those that await their vote.
+    public var isHealthy: Bool {
+        self.leader != nil && self.members.allSatisfy { !$0.hasSeat || $0.health == .healthy }
+    }
+
+    /// The number of further voters that may fail without stopping the cluster.
+    public var tolerableFailures: Int {
+        let voters = self.members.filter { $0.role == .voter }
+        return self.leader == nil ? 0 : max(0, voters.count { $0.health == .healthy } - (voters.count / 2 + 1))
+    }
+
+    /// Returns the member with an address or an ID, or `nil` if there is none.
+    public func member(named name: String) -> Member? {
+        self.members.first { $0.address == name } ?? self.members.first { $0.id == UInt64(name) }
+    }
+}

@@ -1,0 +1,57 @@
+import ArgumentParser
+import DqliteClient
+import Logging
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+extension ClusterOptions {
+    /// Runs `body`, and turns its `DqliteError` into a message for the terminal.
+    func withCluster<Value>(_ body: (DqliteCluster) async throws -> Value) async throws -> Value {
+        let logger = Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() }
+        do {
+            return try await body(DqliteCluster(members: self.members.flatMap(\.list), logger: logger))
+        } catch let error as DqliteError {
+            let message = error.server?.message ?? error.message ?? "\(error.code)"
+            throw Refusal(message.split(separator: "\n").map { Terminal.safe(String($0)) }.joined(separator: "\n"))
+        }
+    }
+}
+
+extension DqliteCluster {
+    /// Returns the member that the user has named by its address or its ID.
+    func member(named name: String) async throws -> DqliteClusterStatus.Member {
+        let status = try await self.statusWithLeader()
+        if let member = status.member(named: name) { return member }
+        let members = status.members.map { "\n  \($0.id) at \(Terminal.safe($0.address))" }
+        throw Refusal("\(Terminal.safe(name)) is neither the address nor the ID of a member:" + members.joined())
+    }
+}
+
+extension DqliteClusterStatus.Member {
+    var name: String { "\(self.id) at \(Terminal.safe(self.address))" }
+}
+
+/// The reason why a command has changed nothing.
+struct Refusal: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ description: String) { self.description = description }
+}
+
+/// The forms in which commands show the state of a cluster.
+enum StatusFormat: String, ExpressibleByArgument, CaseIterable {
+    case table
+    case json
+}
+
+/// Writes text to standard output immediately.
+func show(_ text: String) throws {
+    print(text, terminator: "")
+    guard fflush(nil) == 0 else { throw Refusal("cannot write the output: \(String(cString: strerror(errno)))") }
+}

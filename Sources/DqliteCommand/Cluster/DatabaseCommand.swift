@@ -1,0 +1,52 @@
+import ArgumentParser
+import DqliteClient
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+/// `dqlite database`, which lists and deletes the databases of a running cluster.
+struct DatabaseCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "database", abstract: "List and delete databases.", subcommands: [List.self, Delete.self])
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the databases, with one name in each line.")
+
+        @OptionGroup var cluster: ClusterOptions
+        @Option(help: "The form of the output.") var format = StatusFormat.table
+
+        func run() async throws {
+            let names = try await self.cluster.withConnection { try await $0.databaseNames() }
+            try show(self.format == .json ? jsonLine(names) : names.map { Terminal.safe($0) + "\n" }.joined())
+        }
+    }
+
+    struct Delete: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Delete a database on all nodes.",
+            discussion: "On a terminal, asks for confirmation. Clients that use the database find it empty afterwards.")
+
+        @OptionGroup var cluster: ClusterOptions
+        @Flag(help: "Do not ask for confirmation.") var yes = false
+        @Argument(help: "The name of the database.") var name: String
+
+        func run() async throws {
+            let shown = Terminal.safe(self.name)
+            let names = try await self.cluster.withConnection { try await $0.databaseNames() }
+            guard names.contains(where: self.name.hasSameBytes) else {
+                throw Refusal("the database \(shown) does not exist; see \"dqlite database list\"")
+            }
+            if !self.yes, isatty(STDIN_FILENO) == 1 {
+                try show("Delete all data of \(shown) on all nodes? [y/N] ")
+                guard ["y", "yes"].contains(readLine()?.lowercased()) else { throw Refusal("nothing was deleted") }
+            }
+            try await self.cluster.withConnection { try await $0.deleteDatabase(self.name) }
+            try show("The database \(shown) is deleted.\n")
+        }
+    }
+}

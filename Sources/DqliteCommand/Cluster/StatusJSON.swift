@@ -1,0 +1,72 @@
+import DqliteClient
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+/// The output of `dqlite status --format json`. Scripts depend on its keys, so only add new ones.
+///
+/// IDs are strings, because many programs round numbers above 2^53. Unknown values are absent.
+struct StatusJSON: Encodable {
+    struct Member: Encodable {
+        let id: String
+        let address: String
+        let role: String
+        let leader: Bool
+        let automatic: Bool
+        let health: String
+        let problem: String?
+        let lag: UInt64?
+        let lastContactSeconds: Double?
+        let version: String?
+        let diskFreeBytes: UInt64?
+        let diskSizeBytes: UInt64?
+        let backupAgeSeconds: Double?
+        let failureDomain: UInt64?
+        let weight: UInt64?
+    }
+
+    struct Database: Encodable {
+        let name: String
+        let fileBytes: UInt64
+    }
+
+    var healthy = false
+    var summary: String
+    var leader: String?
+    var tolerableFailures = 0
+    var version: Int?
+    var members: [Member] = []
+    var databases: [Database] = []
+
+    init(failure: String) { self.summary = failure }
+
+    init(_ status: DqliteClusterStatus) {
+        (self.healthy, self.summary, self.version) = (status.isHealthy, status.summary, status.version)
+        (self.leader, self.tolerableFailures) = (status.leader.map { "\($0)" }, status.tolerableFailures)
+        self.members = status.members.map { member in
+            Member(
+                id: "\(member.id)", address: member.address, role: member.role.rawValue,
+                leader: member.id == status.leader, automatic: member.isAutomatic, health: "\(member.health)",
+                problem: member.problem, lag: member.lag,
+                lastContactSeconds: member.lastContact.map { $0 / .seconds(1) }, version: member.version,
+                diskFreeBytes: member.freeDiskSpace, diskSizeBytes: member.diskSize,
+                backupAgeSeconds: member.backupAge.map { $0 / .seconds(1) }, failureDomain: member.failureDomain,
+                weight: member.weight)
+        }
+        self.databases = status.databases.map { Database(name: $0.name, fileBytes: $0.fileSize) }
+    }
+}
+
+/// Returns a value as one line of JSON that is safe for a terminal.
+func jsonLine(_ value: some Encodable) throws -> String {
+    let encoder = JSONEncoder()
+    encoder.keyEncodingStrategy = .convertToSnakeCase
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    let scalars = String(decoding: try encoder.encode(value), as: UTF8.self).unicodeScalars.map { scalar in
+        Terminal.isControl(scalar) ? "\\u" + String(scalar.value + 0x10000, radix: 16).dropFirst() : String(scalar)
+    }
+    return scalars.joined() + "\n"
+}

@@ -1,0 +1,84 @@
+import DqliteProtocol
+import Metrics
+
+/// A gauge that is derived from the report of a node. `docs/monitoring.md` lists them.
+struct Figure: Sendable {
+    typealias Sample = (member: String?, value: Double)
+
+    let label: String
+    let help: String
+    let samples: @Sendable (NodeReport) -> [Sample]
+
+    /// Defines a figure about the node. It is absent while `value` returns `nil`.
+    private init(label: String, _ help: String, value: @escaping @Sendable (NodeReport) -> Double?) {
+        (self.label, self.help) = (label, help)
+        self.samples = { report in value(report).map { [(nil, $0)] } ?? [] }
+    }
+
+    /// Defines a figure about each member to which the node sends entries.
+    private init(label: String, _ help: String, member value: @escaping @Sendable (MemberReport) -> Double) {
+        (self.label, self.help) = (label, help)
+        self.samples = { $0.members.filter(\.follows).map { ($0.address, value($0)) } }
+    }
+
+    static let all: [Figure] = [
+        Figure(label: "dqlite_node_has_leader", "1 if the node knows a leader", value: { $0.leaderID != 0 ? 1 : 0 }),
+        Figure(label: "dqlite_node_is_leader", "1 if the node leads and serves clients", value: { $0.serving ? 1 : 0 }),
+        Figure(
+            label: "dqlite_node_has_problem", "1 if the node's data is damaged or outdated, or its log cannot grow",
+            value: { $0.problem.isEmpty ? 0 : 1 }),
+        Figure(label: "dqlite_node_term", "The term, which each election raises", value: { Double($0.term) }),
+        Figure(label: "dqlite_node_commit_index", "The last committed entry", value: { Double($0.commitIndex) }),
+        Figure(label: "dqlite_node_applied_index", "The last applied entry", value: { Double($0.appliedIndex) }),
+        Figure(
+            label: "dqlite_node_voters", "The number of voters",
+            value: { Double($0.members.count { $0.role == .voter }) }),
+        Figure(label: "dqlite_node_databases", "The number of databases", value: { Double($0.databases.count) }),
+        Figure(
+            label: "dqlite_node_database_bytes", "The size of all database files",
+            value: { $0.databases.reduce(0) { $0 + Double($1.fileSize) } }),
+        Figure(label: "dqlite_node_log_bytes", "The size of the log", value: { Double($0.logSize) }),
+        Figure(
+            label: "dqlite_node_disk_free_bytes", "The free space on the disk of the data directory",
+            value: { $0.diskSize == 0 ? nil : Double($0.diskFree) }),
+        Figure(
+            label: "dqlite_node_disk_size_bytes", "The size of that disk",
+            value: { $0.diskSize == 0 ? nil : Double($0.diskSize) }),
+        Figure(
+            label: "dqlite_node_backup_age_seconds", "The age of the last scheduled backup, if there is one",
+            value: { $0.backupAgeMilliseconds == 0 ? nil : Double($0.backupAgeMilliseconds) / 1000 }),
+        Figure(
+            label: "dqlite_member_silence_seconds", "The time since a member last responded to this leader",
+            member: { Double($0.silenceMilliseconds) / 1000 }),
+        Figure(
+            label: "dqlite_member_lag_entries", "The number of committed entries that a member lacks",
+            member: { Double($0.lag) }),
+    ]
+}
+
+extension DqliteNode {
+    /// Passes the figures to swift-metrics every second. Runs until the task is canceled.
+    func publishFigures() async throws {
+        // Reports are not free, and without a backend, nobody reads them.
+        guard !(MetricsSystem.factory is NOOPMetricsHandler) else { return }
+        var gauges: [[String?]: Gauge] = [:]
+        // The last value of a figure that has ended, such as the lag after a change of the leader, must not remain.
+        defer { for gauge in gauges.values { gauge.destroy() } }
+        while true {
+            var ended = gauges
+            if let report = await self.report() {
+                for figure in Figure.all {
+                    for (member, value) in figure.samples(report) {
+                        let key = [figure.label, member]
+                        let dimensions = member.map { [("member", $0)] } ?? []
+                        let gauge = ended.removeValue(forKey: key) ?? Gauge(label: figure.label, dimensions: dimensions)
+                        gauges[key] = gauge
+                        gauge.record(value)
+                    }
+                }
+            }
+            for key in ended.keys { gauges.removeValue(forKey: key)?.destroy() }
+            try await Task.sleep(for: .seconds(1))
+        }
+    }
+}

@@ -1,0 +1,90 @@
+import DqliteEngine
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+import NIOCore
+import Synchronization
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+/// The one status of a node, from which its metrics, its warnings, and `dqlite status` come.
+extension Member {
+    /// Returns the report without the parts that need the disk or the engine.
+    func reportOfRaft() async throws -> NodeReport {
+        var report = try await DqliteNode.blocking { self.driver.inspect { $0.report(now: .now) } }
+        report.address = self.address
+        report.clusterNumber = self.greeter.cluster?.number ?? 0
+        report.programVersion = DqliteNode.programVersion
+        report.serving = self.driver.isServing
+        report.appliedIndex = self.driver.appliedIndex.rawValue
+        report.failureDomain = self.configuration.failureDomain
+        if self.isDisputed.load(ordering: .relaxed) { report.problem = "its databases differ from other copies" }
+        if let damage = self.damage.damage { report.problem = damage.problem }
+        for position in report.members.indices where report.members[position].follows {
+            let id = NodeID(report.members[position].id)
+            report.members[position].connectionError = self.transport.failure(of: id) ?? ""
+        }
+        return report
+    }
+
+    /// Returns the whole report, except for the fields that ``DqliteNode/report()`` adds.
+    func fullReport() async throws -> NodeReport {
+        let partial = try await self.reportOfRaft()
+        return try await DqliteNode.blocking {
+            var report = partial
+            if report.problem.isEmpty, self.directory.isRepairing { report.problem = "it is replacing damaged files" }
+            var disk = statvfs()
+            if statvfs(self.directory.path, &disk) == 0 {
+                report.diskFree = UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
+                report.diskSize = UInt64(disk.f_blocks) * UInt64(disk.f_frsize)
+            }
+            report.logSize = UInt64(self.log.status.size)
+            report.databases = ((try? self.engines.engine?.databaseNames()) ?? []).map { name in
+                var file = stat()
+                let exists = stat(self.directory.databases + "/" + name, &file) == 0
+                return DatabaseReport(name: name, fileSize: exists ? UInt64(file.st_size) : 0)
+            }
+            return report
+        }
+    }
+
+    /// Returns why this node is not a member that has current data, or `nil` if it is one. Takes up to a second.
+    func obstacleToReadiness() async -> String? {
+        guard self.isMember, let own = self.driver.view.configuration[self.id] else {
+            return "this node is not a member of a cluster"
+        }
+        if own.role == .spare { return "this node is a spare, which has no data" }
+        if self.damage.damage != nil { return "this node has damaged files" }
+        let (results, continuation) = AsyncStream.makeStream(of: Bool.self)
+        let timeout = self.configuration.eventLoops.any().scheduleTask(in: .seconds(1)) { continuation.finish() }
+        defer { timeout.cancel() }
+        self.driver.confirmFreshness(within: .seconds(1)) { continuation.yield((try? $0.get()) != nil) }
+        guard await results.first(where: { _ in true }) == true else {
+            return self.driver.view.leader == nil ? "this node knows no leader" : "this node lags behind the leader"
+        }
+        return own.awaitsVote ? "this node does not have its vote yet" : nil
+    }
+}
+
+extension DqliteNode {
+    /// Returns the status of this node, or `nil` if it is not running.
+    func report() async -> NodeReport? {
+        guard let member = self.member.withLock({ $0 }), var report = try? await member.fullReport() else { return nil }
+        report.weight = self.clients.withLock { $0 }?.weight ?? 0
+        report.backupAgeMilliseconds = self.lastBackupAge.map { max(1, $0.wholeMilliseconds) } ?? 0
+        return report
+    }
+}
+
+extension MemberReport {
+    var id: UInt64 { self.serverID }
+    var silence: Duration { .milliseconds(self.silenceMilliseconds) }
+    /// Whether the member is a voter, or is about to become one.
+    var hasSeat: Bool { self.role == .voter || self.awaitsVote }
+}

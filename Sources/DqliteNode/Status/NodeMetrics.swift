@@ -1,0 +1,67 @@
+import DqliteProtocol
+import Metrics
+import NIOCore
+import Synchronization
+
+/// Counts the connections and requests of a node, for swift-metrics and for `/metrics`. Use the same instance as long
+/// as the node runs, because looking up a metric by its labels is slow.
+final class NodeMetrics: Sendable {
+    /// A counter whose value can be read.
+    final class Tally: Sendable {
+        private let counter: Counter?
+        private let total = Atomic<Int64>(0)
+
+        init(_ counter: Counter? = nil) { self.counter = counter }
+
+        var value: Int64 { self.total.load(ordering: .relaxed) }
+
+        func increment(by amount: Int64 = 1) {
+            self.counter?.increment(by: amount)
+            self.total.wrappingAdd(amount, ordering: .relaxed)
+        }
+    }
+
+    /// The finished requests of one kind, and the time from their arrival to the response.
+    final class Requests: Sendable {
+        /// The upper bounds of all buckets except the last one, in nanoseconds.
+        static let bounds: [Int64] = [100_000, 1_000_000, 10_000_000, 100_000_000, 1_000_000_000, 10_000_000_000]
+
+        fileprivate let count: Counter
+        fileprivate let duration: Timer
+        let failures: Tally
+        let nanoseconds = Tally()
+        let buckets = (0...Requests.bounds.count).map { _ in Tally() }
+
+        fileprivate init(_ kind: RequestKind) {
+            let dimensions = [("kind", "\(kind)")]
+            self.count = Counter(label: "dqlite_node_requests", dimensions: dimensions)
+            self.failures = Tally(Counter(label: "dqlite_node_requests_failed", dimensions: dimensions))
+            self.duration = Timer(label: "dqlite_node_request_duration", dimensions: dimensions)
+        }
+    }
+
+    let accepted = Tally(Counter(label: "dqlite_node_connections_accepted"))
+    /// Connections that were closed because there were too many, or because the node was shutting down.
+    let rejected = Tally(Counter(label: "dqlite_node_connections_refused"))
+    let openCount = Atomic<Int>(0)
+    private let open = Meter(label: "dqlite_node_connections_open")
+    let requests = Dictionary(uniqueKeysWithValues: RequestKind.allCases.map { ($0, Requests($0)) })
+
+    func connectionAccepted() { self.accepted.increment() }
+
+    func connectionsChanged(count: Int) {
+        self.open.set(count)
+        self.openCount.store(count, ordering: .relaxed)
+    }
+
+    /// - Parameter kind: The kind of the request, or `nil` if the node does not know it.
+    func requestFinished(_ kind: RequestKind?, since start: NIODeadline, failed: Bool) {
+        guard let requests = kind.flatMap({ self.requests[$0] }) else { return }
+        let nanoseconds = (NIODeadline.now() - start).nanoseconds
+        requests.count.increment()
+        if failed { requests.failures.increment() }
+        requests.duration.recordNanoseconds(nanoseconds)
+        requests.nanoseconds.increment(by: nanoseconds)
+        requests.buckets[Requests.bounds.firstIndex { nanoseconds <= $0 } ?? Requests.bounds.count].increment()
+    }
+}

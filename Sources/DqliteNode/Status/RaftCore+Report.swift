@@ -1,0 +1,39 @@
+import DqliteProtocol
+import DqliteRaft
+
+extension RaftCore {
+    /// Returns the parts of the node's report that Raft knows.
+    func report(now: MonotonicInstant) -> NodeReport {
+        var report = NodeReport()
+        report.serverID = self.raft.id.rawValue
+        report.clusterVersion = UInt64(self.raft.configuration.version.rawValue)
+        report.term = self.raft.term.rawValue
+        report.leaderID = self.raft.leader?.rawValue ?? 0
+        report.commitIndex = self.raft.commitIndex.rawValue
+        if self.raft.isRestored { report.problem = "its data directory is an old copy" }
+        if self.shortage.exists { report.problem = "its log cannot grow; the disk may be full" }
+        let peers = self.raft.peers
+        report.members = self.raft.configuration.servers.map { server in
+            var member = MemberReport(
+                serverID: server.id.rawValue, address: server.address, role: server.role.serverRole)
+            (member.awaitsVote, member.automatic) = (server.awaitsVote, server.isAutomatic)
+            guard let peer = peers.first(where: { $0.id == server.id }) else { return member }
+            (member.follows, member.needsSnapshot, member.damaged) = (true, peer.needsSnapshot, !peer.isHealthy)
+            member.lag = report.commitIndex - min(report.commitIndex, peer.match.rawValue)
+            member.silenceMilliseconds = self.silence(of: peer, now: now).wholeMilliseconds
+            return member
+        }
+        return report
+    }
+
+    private func silence(of peer: PeerStatus, now: MonotonicInstant) -> Duration {
+        // A response that is slower than a lease shows only in `lastContact`, which is up to an election timeout late.
+        let slow = self.lastContact[peer.id].map { now - $0 + self.settings.electionTimeout }
+        let known = [peer.acknowledged.map { now - $0 }, slow].compactMap(\.self).min()
+        return known ?? self.firstAttempt[peer.id].map { now - $0 } ?? .zero
+    }
+}
+
+extension Duration {
+    var wholeMilliseconds: UInt64 { UInt64(max(0, self / .milliseconds(1))) }
+}
