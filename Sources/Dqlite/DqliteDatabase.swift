@@ -2,6 +2,7 @@
 @_exported public import DqliteNode
 public import Logging
 public import ServiceLifecycle
+import Synchronization
 
 /// A replicated SQLite database inside a server process.
 ///
@@ -26,6 +27,7 @@ public final class DqliteDatabase: Service {
     private let runsNode: Bool
     private let migrations: DqliteMigrations
     private let readiness = Readiness<Void>()
+    private let wasRun = Atomic(false)
     private let reader: LocalReader
     private let logger: Logger
 
@@ -174,6 +176,9 @@ public final class DqliteDatabase: Service {
     /// - Throws: ``DqliteNodeError`` or ``DqliteError`` if the configuration is invalid, the node fails, or a migration
     ///   fails.
     public func run() async throws {
+        guard !self.wasRun.exchange(true, ordering: .relaxed) else {
+            throw DqliteNodeError(.stopped, "the database has already run; create another one")
+        }
         do {
             if let problem = self.configuration.problem { throw DqliteNodeError(.invalidConfiguration, problem) }
             if self.runsNode { self.configuration.settings?.logWarnings(to: self.logger) }

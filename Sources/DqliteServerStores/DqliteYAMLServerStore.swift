@@ -37,7 +37,10 @@ public struct DqliteYAMLServerStore: DqliteServerStore {
             }
             do {
                 let file = URL(filePath: self.path).resolvingSymlinksInPath()
+                // go-dqlite creates the file for its owner alone.
+                let mode = (try? FileManager.default.attributesOfItem(atPath: file.path))?[.posixPermissions] ?? 0o600
                 try Data(try serialize(node: Node(entries)).utf8).write(to: file, options: .atomic)
+                try FileManager.default.setAttributes([.posixPermissions: mode], ofItemAtPath: file.path)
             } catch {
                 throw self.error("cannot write the file: \(error.localizedDescription)")
             }

@@ -1,4 +1,6 @@
 import Dqlite
+import DqliteTesting
+import Foundation
 import Logging
 import NIOCore
 import NIOPosix
@@ -86,6 +88,66 @@ struct EmbeddingTests {
                         #expect(try await copy.database(named: name).value("SELECT name FROM owner") == name)
                     }
                 }
+            }
+        }
+    }
+
+    /// The event loop for the leader's clients is blocked for longer than two checks of its liveness take.
+    @Test func slowLeaderKeepsItsClients() async throws {
+        let clients = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        try await DqliteTestCluster.with { configuration in
+            configuration.acceptedChannelInitializer = nil
+            configuration.consensus.electionTimeout = .seconds(5)
+            if configuration.id == 1 { configuration.eventLoopGroup = clients }
+        } _: { cluster in
+            var configuration = DqliteClientConfiguration(seeds: cluster.addresses, database: "test")
+            (configuration.livenessTimeout, configuration.probeTimeout) = (.milliseconds(400), .seconds(10))
+            configuration.callTimeout = .seconds(30)
+            try await DqliteClient.withClient(configuration: configuration, logger: self.logger) { client in
+                try await client.withConnection { session in
+                    try await session.execute("CREATE TEMP TABLE t (x)")
+                    try await clients.next().submit { Thread.sleep(forTimeInterval: 2) }.get()
+                    #expect(try await session.value("SELECT count(*) FROM t", as: Int.self) == 0)
+                }
+            }
+        }
+        try await clients.shutdownGracefully()
+    }
+
+    @Test func nodeRejectsChannelOnAnotherEventLoop() async throws {
+        let other = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let (closed, closing) = AsyncStream.makeStream(of: Void.self)
+        try await DqliteTestCluster.with(nodes: 1) { cluster in
+            try await cluster.start(2) { configuration in
+                configuration.start = .wait
+                configuration.dial = { address, _ in
+                    let connected = ClientBootstrap(group: other)
+                        .connect(host: DqliteAddress(address)?.host ?? "", port: DqliteAddress(address)?.port ?? 0)
+                    connected.flatMap(\.closeFuture).whenSuccess { closing.finish() }
+                    return connected
+                }
+            }
+            let leader = try await DqliteConnection.connect(to: cluster.addresses[0], logger: self.logger)
+            try await leader.addMember(2, at: cluster.addresses[1])
+            try await leader.assign(.standby, to: 2)
+            await leader.close()
+            for await _ in closed {}
+            #expect(cluster.node(2)?.status?.id == 2)
+        }
+        try await other.shutdownGracefully()
+    }
+
+    @Test func secondRunLeavesTheFirstOneAlone() async throws {
+        try await withTemporaryDirectory { path in
+            let database = DqliteDatabase(
+                "main", configuration: .init(dataDirectory: path + "/data"), logger: self.logger)
+            try await self.running([database]) {
+                try await database.waitUntilReady()
+                await #expect(throws: DqliteNodeError.self) { try await database.run() }
+                let second = Task { await database.client.run() }
+                second.cancel()
+                await second.value
+                #expect(await database.isReady)
             }
         }
     }

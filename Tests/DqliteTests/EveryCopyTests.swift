@@ -233,7 +233,15 @@ struct EveryCopyTests {
         let (locked, other) = (try await open("a"), try await open("b"))
         try await withThrowingTaskGroup(of: Void.self) { group in
             try await self.whileLocked(locked) {
-                for _ in 0..<300 { group.addTask { try await locked.withTransaction { _ in } } }
+                for _ in 0..<300 {
+                    group.addTask { try await locked.withTransaction { _ in } }
+                    // These take all sessions that one database may have.
+                    group.addTask {
+                        try await locked.withTransaction(.deferred, retry: .ifNotCommitted) {
+                            _ = try await $0.execute("DELETE FROM owner")
+                        }
+                    }
+                }
                 for _ in 0..<20 { group.addTask { _ = try await locked.execute("DELETE FROM owner") } }
                 for _ in 0..<10 {
                     try await other.execute("DELETE FROM owner")
@@ -313,7 +321,7 @@ struct EveryCopyTests {
         #expect(mistyped?.description.contains(": column t") == true)
         let row = try #require(try await database.query("SELECT 1").collect().first)
         for column in [-1, 1] { #expect(throws: DqliteDecodingError.self) { try row[column].decode(Int?.self) } }
-        for duration in [Duration.seconds(Int64.max), .seconds(Int64.min), .zero] {
+        for duration in [Duration.seconds(Int64.max), .seconds(Int64.min), .zero, .seconds(1e19), .seconds(-1e19)] {
             let options = DqliteCallOptions(timeout: duration, readConsistency: .stale(maximumLag: duration))
             do {
                 try await database.withTransaction(options: .init(timeout: duration)) { _ in }

@@ -34,6 +34,9 @@ struct ServerStoreTests {
             #expect(try await store.servers() == [])
             try await store.setServers(Self.servers)
             #expect(try String(contentsOfFile: path + "/cluster.yaml", encoding: .utf8) == Self.yaml)
+            #expect(
+                try FileManager.default.attributesOfItem(atPath: path + "/cluster.yaml")[.posixPermissions] as? Int
+                    == 0o600)
             let forms = [
                 Self.yaml.data(using: .utf16), Data(("\u{feff}# Members\n---\n" + Self.yaml).utf8),
                 Data(Self.yaml.replacing("\n", with: "\r\n").utf8), Data(Self.yaml.lowercased().utf8),

@@ -139,7 +139,7 @@ package struct ConnectionLimits: Sendable {
         self.maximumRowSize = configuration.maximumRowSize
         self.maximumFrameSize = configuration.maximumFrameSize
         self.maximumQueuedRequests = configuration.maximumQueuedRequests
-        self.interruptTimeout = TimeAmount(configuration.interruptTimeout)
+        self.interruptTimeout = TimeAmount(clamping: configuration.interruptTimeout)
     }
 }
 

@@ -127,7 +127,9 @@ final class ResponseStream: Sendable {
             if case let parts = state.parts.takeAll(), !parts.isEmpty { return .success((parts, nil)) }
             if let end = state.end { return end.map { ([], nil) } }
             if let continuation {
-                precondition(state.waiter == nil, "only one task can read a result")
+                guard state.waiter == nil else {
+                    return .failure(DqliteError(.rowsAlreadyRead, message: "another task is reading these rows"))
+                }
                 state.waiter = continuation
             }
             return nil

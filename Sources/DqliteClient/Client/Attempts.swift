@@ -78,7 +78,7 @@ struct Attempts: Sendable {
     /// Returns how long to wait before the next attempt, or `nil` if the deadline is too close.
     mutating func pause(now: NIODeadline) -> Duration? {
         let pause = self.backoff.next(using: &self.random)
-        return now + TimeAmount(pause) < self.deadline ? pause : nil
+        return now + TimeAmount(clamping: pause) < self.deadline ? pause : nil
     }
 }
 

@@ -4,7 +4,8 @@ import Synchronization
 
 /// Decides when the calls of all databases may use the connections to a leader.
 ///
-/// Each database has its own turns, so that the calls that wait for its write lock hold up no other database.
+/// Each database has its own turns, and can have one of the shared ones even if other databases use all that they may.
+/// The calls that wait for a write lock therefore do not stop other databases.
 final class CallLimits: Sendable {
     /// The purpose of a call.
     enum Use {
@@ -18,19 +19,33 @@ final class CallLimits: Sendable {
         /// The turn among the calls of its database.
         fileprivate var own: Turns?
         /// The turn among the calls of all databases.
-        fileprivate var shared: Turns?
+        fileprivate var shared: (turns: Turns, share: Turns.Share)?
 
         /// Lets the next call of the database run.
         mutating func releaseOwn() { self.own.take()?.release() }
 
         mutating func release() {
             self.releaseOwn()
-            self.shared.take()?.release()
+            if let (turns, share) = self.shared.take() { turns.release(share) }
         }
     }
 
+    private final class Database: Sendable {
+        let reads: Turns
+        let writes: Turns
+        let requests = Turns.Share()
+        let sessions = Turns.Share()
+
+        init(limit: Int, eventLoop: any EventLoop) {
+            self.reads = Turns(limit: limit, eventLoop: eventLoop)
+            self.writes = Turns(limit: limit, eventLoop: eventLoop, timeout: .writeLockIsHeld)
+        }
+
+        var isIdle: Bool { self.reads.isIdle && self.writes.isIdle && self.sessions.isIdle }
+    }
+
     private struct State {
-        var databases: [String: (reads: Turns, writes: Turns)] = [:]
+        var databases: [String: Database] = [:]
         /// The number of databases at which those without calls are forgotten.
         var cleanupCount = 256
         var closeReason: DqliteError?
@@ -38,8 +53,10 @@ final class CallLimits: Sendable {
 
     /// The number of reads, and that of writes, of a database that wait for their first response at the same time.
     private static let maximumRequests = 64
-    /// The number of sessions that a node allows on a socket by default.
+    /// The number of sessions on a socket. Together with the reserve, this is what a node allows by default.
     private static let maximumSessions = 256
+    /// The number of further sessions, and that of further requests, for databases that have none.
+    private static let reserve = 64
     /// The number of sessions if they do not share a socket.
     private static let maximumSeparateSessions = 16_384
 
@@ -53,42 +70,45 @@ final class CallLimits: Sendable {
         let sharesSocket = link.encoding == .protobuf && !link.isLocal
         self.eventLoop = link.eventLoop
         self.requestsPerDatabase = max(1, min(Self.maximumRequests, configuration.maximumQueuedRequests / 4))
-        self.requests = Turns(limit: max(2, configuration.maximumQueuedRequests / 2), eventLoop: link.eventLoop)
+        let requests = max(2, configuration.maximumQueuedRequests / 2)
+        self.requests = Turns(limit: requests, reserve: min(Self.reserve, requests / 8), eventLoop: link.eventLoop)
         self.sessions = Turns(
-            limit: sharesSocket ? Self.maximumSessions : Self.maximumSeparateSessions, eventLoop: link.eventLoop)
+            limit: sharesSocket ? Self.maximumSessions : Self.maximumSeparateSessions, reserve: Self.reserve,
+            eventLoop: link.eventLoop)
     }
 
     /// Waits until a call may run. Release the ticket afterwards.
     func admit(_ use: Use, in database: String, until deadline: NIODeadline) async throws(DqliteError) -> Ticket {
         var ticket = Ticket()
+        let database = try self.database(named: database)
         if use != .session {
-            let own = try self.turns(of: database, isWrite: use != .read)
+            let own = use == .read ? database.reads : database.writes
             try await own.take(until: deadline)
             ticket.own = own
         }
-        let shared = use == .read || use == .write ? self.requests : self.sessions
+        let isRequest = use == .read || use == .write
+        let (shared, share) = isRequest ? (self.requests, database.requests) : (self.sessions, database.sessions)
         do throws(DqliteError) {
-            try await shared.take(until: deadline)
+            try await shared.take(for: share, until: deadline)
         } catch {
             ticket.release()
             throw error
         }
-        ticket.shared = shared
+        ticket.shared = (shared, share)
         return ticket
     }
 
-    private func turns(of database: String, isWrite: Bool) throws(DqliteError) -> Turns {
+    private func database(named name: String) throws(DqliteError) -> Database {
         try self.state.withLock { state throws(DqliteError) in
             if let reason = state.closeReason { throw reason }
-            if let turns = state.databases[database] { return isWrite ? turns.writes : turns.reads }
+            if let known = state.databases[name] { return known }
             if state.databases.count >= state.cleanupCount {
-                state.databases = state.databases.filter { !$1.reads.isIdle || !$1.writes.isIdle }
+                state.databases = state.databases.filter { !$1.isIdle }
                 state.cleanupCount = max(256, 2 * state.databases.count)
             }
-            let reads = Turns(limit: self.requestsPerDatabase, eventLoop: self.eventLoop)
-            let writes = Turns(limit: self.requestsPerDatabase, eventLoop: self.eventLoop, timeout: .writeLockIsHeld)
-            state.databases[database] = (reads, writes)
-            return isWrite ? writes : reads
+            let database = Database(limit: self.requestsPerDatabase, eventLoop: self.eventLoop)
+            state.databases[name] = database
+            return database
         }
     }
 

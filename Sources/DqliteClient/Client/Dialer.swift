@@ -54,12 +54,13 @@ struct Dialer: Sendable {
         on link: ConnectionLink, to address: DqliteAddress, timeout: Duration
     ) async throws(DqliteError) -> DqliteAddress? {
         let requester = Requester(link: link, configuration: self.configuration, sessionID: 0)
-        let response = try await requester.call(LeaderRequest(), deadline: link.now + TimeAmount(timeout))
+        let response = try await requester.call(LeaderRequest(), deadline: link.now + TimeAmount(clamping: timeout))
         let leader = DqliteAddress(response.address)
         guard let database = self.probedDatabase, leader != nil, leader != address else { return leader }
         // Only the leader opens a database.
         let session = Requester(link: link, configuration: self.configuration, sessionID: link.makeSession())
-        let opened = try? await session.call(OpenRequest(name: database), deadline: link.now + TimeAmount(timeout))
+        let opened = try? await session.call(
+            OpenRequest(name: database), deadline: link.now + TimeAmount(clamping: timeout))
         session.post(CloseSessionRequest())
         _ = link.endSession()
         return opened == nil ? leader : address

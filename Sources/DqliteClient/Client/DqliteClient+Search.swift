@@ -12,12 +12,11 @@ extension DqliteClient: Service {
 
     /// Does the same as ``run()``, but ignores a graceful shutdown.
     func runUntilCanceled() async {
-        guard self.mainDatabase == nil else {
-            // The other client does the work.
+        guard self.mainDatabase == nil, self.board.begin() else {
+            // The other client does the work, or an earlier call.
             while !Task.isCancelled { await self.board.eventLoop.wait(for: .seconds(86_400)) }
             return
         }
-        self.board.begin()
         // A slow store must not delay the checks of the leader.
         let (lists, members) = AsyncStream.makeStream(of: [DqliteServer].self, bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
@@ -142,9 +141,9 @@ extension DqliteClient: Service {
         var nextRefresh = self.now
         while !Task.isCancelled {
             if self.now >= nextRefresh {
-                nextRefresh = self.now + TimeAmount(self.configuration.refreshInterval)
+                nextRefresh = self.now + TimeAmount(clamping: self.configuration.refreshInterval)
                 if let servers = try? await leader.servers(timeout: self.configuration.probeTimeout), !servers.isEmpty {
-                    self.board.set(members: servers.map(\.address))
+                    self.board.set(servers)
                     members.yield(servers)
                 }
             }
@@ -185,7 +184,7 @@ extension DqliteClient: Service {
     /// Returns whether a node is the leader. If it does not respond, closes its connections and returns `nil`.
     private func check(_ leader: LeaderConnection) async -> Bool? {
         do throws(DqliteError) {
-            return try await leader.isLeading(timeout: self.configuration.livenessTimeout)
+            return try await self.isLeading(leader)
         } catch {
             if Task.isCancelled { return nil }
             // Open results can use up the requests of a connection.
@@ -197,6 +196,48 @@ extension DqliteClient: Service {
                     .connectionClosed, message: "the leader did not respond to a liveness check", underlyingError: error
                 ))
             return nil
+        }
+    }
+
+    /// Asks a node whether it is the leader. A node that is only slow gets up to ten times the usual time, as long as
+    /// the other members follow it. Closing its connections would only roll back healthy transactions.
+    private func isLeading(_ leader: LeaderConnection) async throws(DqliteError) -> Bool {
+        let timeout = self.configuration.livenessTimeout
+        let result = await withTaskGroup(of: Result<Bool, DqliteError>.self) { group in
+            group.addTask {
+                do throws(DqliteError) {
+                    return .success(try await leader.isLeading(timeout: min(timeout, .seconds(86_400)) * 10))
+                } catch {
+                    return .failure(error)
+                }
+            }
+            group.addTask {
+                await self.board.eventLoop.wait(for: timeout)
+                while !Task.isCancelled, await self.isFollowed(leader.address) {
+                    await self.board.eventLoop.wait(for: self.configuration.pollInterval * 2)
+                }
+                return .failure(DqliteError(.deadlineExceeded, message: "the leader did not respond in time"))
+            }
+            defer { group.cancelAll() }
+            return await group.next()
+        }
+        return try result?.get() ?? false
+    }
+
+    /// Returns `true` if the first other member that responds names this address as the leader.
+    private func isFollowed(_ leader: DqliteAddress) async -> Bool {
+        await withTaskGroup(of: Bool?.self) { group in
+            for address in self.board.voters where address != leader {
+                group.addTask {
+                    guard let link = try? await self.dialer.connect(to: address) else { return nil }
+                    defer { link.close(DqliteError(.connectionClosed)) }
+                    guard case .responded(let named) = await self.ask(link, at: address) else { return nil }
+                    return named == leader
+                }
+            }
+            defer { group.cancelAll() }
+            for await case let answer? in group { return answer }
+            return false
         }
     }
 }

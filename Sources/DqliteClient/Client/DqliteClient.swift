@@ -82,7 +82,7 @@ public final class DqliteClient: DqliteQueryable {
             on: link, address: address, database: self.mainDatabase ?? self.configuration.database,
             configuration: configuration,
             eventLoopGroup: self.dialer.eventLoopGroup, logger: self.logger,
-            deadline: self.now + TimeAmount(configuration.connectTimeout), isStateless: true)
+            deadline: self.now + TimeAmount(clamping: configuration.connectTimeout), isStateless: true)
     }
 
     /// Sets the addresses at which the client first looks for the leader. Call this before ``run()``.
@@ -272,7 +272,7 @@ public final class DqliteClient: DqliteQueryable {
         try OpenTransaction.check(self, onlyReads: onlyReads)
         if let problem = self.problem { throw DqliteError(.invalidConfiguration, message: problem) }
         let timeout = options.timeout ?? self.configuration.callTimeout
-        return Attempts(until: self.now + TimeAmount(timeout), policy: self.configuration.retry)
+        return Attempts(until: self.now + TimeAmount(clamping: timeout), policy: self.configuration.retry)
     }
 
     func note(_ error: DqliteError, _ leader: LeaderConnection) {

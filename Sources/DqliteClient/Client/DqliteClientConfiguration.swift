@@ -29,7 +29,8 @@ public struct DqliteClientConfiguration: Hashable, Sendable {
     /// by up to half at random.
     public var pollInterval: Duration = .milliseconds(50)
     /// The interval at which the client checks whether the leader still responds while requests are in flight, and the
-    /// time limit for each check. If a check fails, the client closes its connections to the leader.
+    /// time limit for each check. If a check fails, the client closes its connections to the leader. While the other
+    /// voters still follow the leader, a check may take ten times as long.
     public var livenessTimeout: Duration = .seconds(1)
     /// The interval at which the client asks the leader for the members of the cluster. While it has no leader, it
     /// reads its store again at this interval.

@@ -9,6 +9,8 @@ final class LeaderBoard: Sendable {
         var lastWaiter: UInt64 = 0
         /// The members of the cluster, according to the last leader.
         var members: [DqliteAddress] = []
+        /// The voters among them. Other members do not name the leader.
+        var voters: [DqliteAddress] = []
         /// The leader's address, according to a node that is not the leader.
         var hint: DqliteAddress?
         var lastError: DqliteError?
@@ -81,7 +83,13 @@ final class LeaderBoard: Sendable {
 
     // MARK: For the running client
 
-    func begin() { self.state.withLock { $0.isRunning = true } }
+    /// Returns `false` if the client is already running.
+    func begin() -> Bool {
+        self.state.withLock { state in
+            defer { state.isRunning = true }
+            return !state.isRunning || state.isShutDown
+        }
+    }
 
     /// Waits until a call needs the leader, but no longer than `duration`.
     func waitForDemand(atMost duration: Duration?) async { await self.pause(atMost: duration) { !$0.waiters.isEmpty } }
@@ -101,6 +109,13 @@ final class LeaderBoard: Sendable {
     }
 
     var members: [DqliteAddress] { self.state.withLock { $0.members } }
+
+    var voters: [DqliteAddress] { self.state.withLock { $0.voters } }
+
+    func set(_ servers: [DqliteServer]) {
+        let voters = servers.filter { $0.role == .voter }
+        self.state.withLock { ($0.members, $0.voters) = (servers.map(\.address), voters.map(\.address)) }
+    }
 
     func set(members: [DqliteAddress]) { self.state.withLock { $0.members = members } }
 
@@ -150,7 +165,7 @@ final class LeaderBoard: Sendable {
             }
             if isReady { return }
             let timer = duration.map { duration in
-                self.eventLoop.scheduleTask(in: TimeAmount(duration)) { completion.complete(.success(())) }
+                self.eventLoop.scheduleTask(in: TimeAmount(clamping: duration)) { completion.complete(.success(())) }
             }
             _ = await completion.wait(onCancel: {})
             timer?.cancel()
@@ -163,7 +178,7 @@ extension EventLoop {
     /// Waits for `duration`, or until the task is canceled.
     func wait(for duration: Duration) async {
         let completion = Completion<Void>()
-        let timer = self.scheduleTask(in: TimeAmount(duration)) { completion.complete(.success(())) }
+        let timer = self.scheduleTask(in: TimeAmount(clamping: duration)) { completion.complete(.success(())) }
         _ = await completion.wait(onCancel: {})
         timer.cancel()
     }

@@ -60,7 +60,7 @@ final class LeaderConnection: Sendable {
         self.first = try await DqliteConnection.open(
             on: link, address: address, database: database, configuration: dialer.configuration,
             eventLoopGroup: dialer.eventLoopGroup, logger: dialer.logger,
-            deadline: link.now + TimeAmount(dialer.configuration.connectTimeout),
+            deadline: link.now + TimeAmount(clamping: dialer.configuration.connectTimeout),
             isStateless: link.encoding == .protobuf)
         if link.encoding == .dqlite { self.state.withLock { $0.idle = [self.first] } }
         self.note(link)
@@ -125,7 +125,7 @@ final class LeaderConnection: Sendable {
         return try await DqliteConnection.open(
             on: link, address: self.address, database: database, configuration: self.dialer.configuration,
             eventLoopGroup: self.dialer.eventLoopGroup, logger: self.dialer.logger,
-            deadline: link.now + TimeAmount(self.dialer.configuration.connectTimeout))
+            deadline: link.now + TimeAmount(clamping: self.dialer.configuration.connectTimeout))
     }
 
     private static var retired: DqliteError {

@@ -3,23 +3,34 @@ import Synchronization
 
 /// Limits how many calls do something at the same time. The others wait in order until their deadlines.
 final class Turns: Sendable {
+    /// The calls of one database.
+    final class Share: Sendable {
+        /// The number of turns that they have. It changes only under the lock of their ``Turns``.
+        fileprivate let taken = Atomic(0)
+
+        var isIdle: Bool { self.taken.load(ordering: .relaxed) == 0 }
+    }
+
     private struct State {
         var taken = 0
-        var waiting = CircularBuffer<(completion: Completion<Void>, deadline: NIODeadline)>()
+        var waiting = CircularBuffer<(completion: Completion<Void>, deadline: NIODeadline, share: Share?)>()
         /// When the timer that all waiting calls share fires, or `nil` if it is not running.
         var timer: NIODeadline?
         var closeReason: DqliteError?
     }
 
     private let limit: Int
+    private let reserve: Int
     private let eventLoop: any EventLoop
     private let timeout: DqliteError
     private let state = Mutex(State())
 
-    /// - Parameter timeout: The error of a call that gets no turn in time.
-    init(limit: Int, eventLoop: any EventLoop, timeout: DqliteError = Turns.defaultTimeout) {
+    /// - Parameters:
+    ///   - reserve: The number of further turns for shares that have none, so that other shares cannot keep them out.
+    ///   - timeout: The error of a call that gets no turn in time.
+    init(limit: Int, reserve: Int = 0, eventLoop: any EventLoop, timeout: DqliteError = Turns.defaultTimeout) {
         self.timeout = timeout
-        self.limit = limit
+        (self.limit, self.reserve) = (limit, reserve)
         self.eventLoop = eventLoop
     }
 
@@ -29,27 +40,36 @@ final class Turns: Sendable {
     /// Whether no call has a turn.
     var isIdle: Bool { self.state.withLock { $0.taken == 0 } }
 
-    /// Waits for a turn. Unless this throws, call ``release()`` afterwards.
-    func take(until deadline: NIODeadline) async throws(DqliteError) {
+    /// Waits for a turn. Unless this throws, call ``release(_:)`` afterwards, with the same share.
+    func take(for share: Share? = nil, until deadline: NIODeadline) async throws(DqliteError) {
         let waiter = try self.state.withLock { state throws(DqliteError) -> Completion<Void>? in
             if let reason = state.closeReason { throw reason }
-            guard state.taken >= self.limit else {
-                state.taken += 1
-                return nil
-            }
+            if self.grant(to: share, &state.taken) { return nil }
             // A task that is canceled while it gets its turn passes it on.
-            let completion = Completion<Void>(onLate: { self.release() })
-            state.waiting.append((completion, deadline))
+            let completion = Completion<Void>(onLate: { self.release(share) })
+            state.waiting.append((completion, deadline, share))
             self.setTimer(at: deadline, &state)
             return completion
         }
         try await waiter?.wait(onCancel: {}).get()
     }
 
-    func release() {
+    /// Takes a turn and returns `true` if one is free for the share.
+    private func grant(to share: Share?, _ taken: inout Int) -> Bool {
+        guard taken < self.limit || taken < self.limit + self.reserve && share?.isIdle == true else { return false }
+        taken += 1
+        share?.taken.wrappingAdd(1, ordering: .relaxed)
+        return true
+    }
+
+    func release(_ share: Share? = nil) {
         let next = self.state.withLock { state -> Completion<Void>? in
-            while let (completion, _) = state.waiting.popFirst() { if !completion.isOver { return completion } }
             state.taken -= 1
+            share?.taken.wrappingSubtract(1, ordering: .relaxed)
+            while state.waiting.first?.completion.isOver == true { state.waiting.removeFirst() }
+            for index in state.waiting.indices where self.grant(to: state.waiting[index].share, &state.taken) {
+                return state.waiting.remove(at: index).completion
+            }
             return nil
         }
         next?.complete(.success(()))
@@ -62,7 +82,7 @@ final class Turns: Sendable {
             defer { state.waiting.removeAll() }
             return state.waiting
         }
-        for (completion, _) in waiting { completion.complete(.failure(error)) }
+        for (completion, _, _) in waiting { completion.complete(.failure(error)) }
     }
 
     private func setTimer(at deadline: NIODeadline, _ state: inout State) {

@@ -113,7 +113,7 @@ extension ConnectionLink {
         eventLoopGroup: any EventLoopGroup, logger: Logger, telemetry: Telemetry? = Telemetry()
     ) async throws(DqliteError) -> ConnectionLink {
         if let problem = configuration.problem { throw DqliteError(.invalidConfiguration, message: problem) }
-        let connector = Connector(timeout: TimeAmount(configuration.connectTimeout), dial: configuration.dial)
+        let connector = Connector(timeout: TimeAmount(clamping: configuration.connectTimeout), dial: configuration.dial)
         let connected = connector.connect(to: address, on: eventLoopGroup.next())
         let future = connected.flatMap { channel in
             let attach: @Sendable () throws -> ConnectionLink = {

@@ -68,7 +68,7 @@ public final class DqliteConnection: DqliteQueryable {
         eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, logger: Logger,
         file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> DqliteConnection {
-        let deadline = NIODeadline.now() + TimeAmount(configuration.connectTimeout)
+        let deadline = NIODeadline.now() + TimeAmount(clamping: configuration.connectTimeout)
         do throws(DqliteError) {
             let link = try await ConnectionLink.connect(
                 to: address, configuration: configuration, eventLoopGroup: eventLoopGroup, logger: logger)
@@ -192,7 +192,7 @@ public final class DqliteConnection: DqliteQueryable {
             return try await Self.open(
                 on: self.link, address: self.address, database: database, configuration: self.configuration,
                 eventLoopGroup: self.eventLoopGroup, logger: self.logger,
-                deadline: self.link.now + TimeAmount(self.configuration.connectTimeout))
+                deadline: self.link.now + TimeAmount(clamping: self.configuration.connectTimeout))
         } catch {
             throw error.at(file: file, line: line)
         }

@@ -197,7 +197,8 @@ struct Requester: Sendable {
         var request = OutgoingRequest(
             id: self.link.makeRequestID(), bytes: ByteBuffer(), responseKind: Message.Response.kind,
             canBeInterrupted: Message.canBeInterrupted, mayWrite: Message.mayWrite,
-            deadline: deadline ?? limit.map { self.link.now + TimeAmount($0) }, limitsAllParts: timeout != nil,
+            deadline: deadline ?? limit.map { self.link.now + TimeAmount(clamping: $0) },
+            limitsAllParts: timeout != nil,
             sessionID: closes ? 0 : self.sessionID, closedSession: closes ? self.sessionID : 0,
             isInTransaction: self.inTransaction, task: ReaderTask.current)
         (request.bytes, request.header) = try self.encode(
@@ -270,7 +271,7 @@ struct Requester: Sendable {
 
     /// Returns the duration in whole milliseconds, but at least 1, because 0 means no limit.
     static func milliseconds(_ duration: Duration) -> UInt64 {
-        let (seconds, attoseconds) = duration.components
+        let (seconds, attoseconds) = duration.representable.components
         guard seconds >= 0, attoseconds >= 0 else { return 1 }
         let (product, overflow) = UInt64(seconds).multipliedReportingOverflow(by: 1000)
         guard !overflow else { return UInt64.max }

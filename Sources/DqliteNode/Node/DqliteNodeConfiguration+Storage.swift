@@ -103,7 +103,16 @@ extension DqliteNodeConfiguration {
     /// The address under which the other members know this node.
     var ownAddress: String { (self.advertisedAddress ?? self.address).description }
 
-    var dialing: Dial { self.dial ?? Connector.dialPeer }
+    var dialing: Dial {
+        guard let dial = self.dial else { return Connector.dialPeer }
+        return { address, eventLoop in
+            dial(address, eventLoop).hop(to: eventLoop).flatMapThrowing { channel in
+                if channel.eventLoop === eventLoop { return channel }
+                channel.close(promise: nil)
+                throw DqliteNodeError(.invalidConfiguration, "dial must use the event loop that it receives")
+            }
+        }
+    }
 
     var eventLoops: any EventLoopGroup { self.eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton }
 }

@@ -184,7 +184,7 @@ public struct DqliteNodeConfiguration: Sendable {
             set { self.chosenRequestBytes = newValue }
         }
         /// The maximum number of sessions on a connection in the protobuf encoding.
-        public var sessionsPerConnection = 256
+        public var sessionsPerConnection = 320
         /// The maximum number of concurrent reads, and that of concurrent writes, in session 0 of a connection in the
         /// protobuf encoding. Further requests wait. A query counts until it has sent its first rows.
         public var statelessRequestsPerConnection = 8
