@@ -3288,7 +3288,7 @@ const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
   (ProtobufCMessageInit) dqlite__servers_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[19] =
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[20] =
 {
   {
     "server_id",
@@ -3518,11 +3518,24 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[19]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "backup_error",
+    20,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, backup_error),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
   1,   /* field[1] = address */
   9,   /* field[9] = applied_index */
   16,   /* field[16] = backup_age_ms */
+  19,   /* field[19] = backup_error */
   2,   /* field[2] = cluster_number */
   3,   /* field[3] = cluster_version */
   8,   /* field[8] = commit_index */
@@ -3543,7 +3556,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__node_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 19 }
+  { 0, 20 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -3553,7 +3566,7 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  19,
+  20,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
   1,  dqlite__node_report__number_ranges,

@@ -26,7 +26,7 @@ struct Progress: Sendable {
     /// The heartbeat round of the response that acknowledged `match`.
     private var matchRound: UInt64 = 0
     /// The index of the last committed entry that the peer is known to have stored earlier.
-    private let earlierMatch: LogIndex
+    let earlierMatch: LogIndex
     /// The index of the next entry to send (`nextIndex` in figure 2).
     var next: LogIndex
     /// Whether a probe was sent to which the peer has not responded yet.

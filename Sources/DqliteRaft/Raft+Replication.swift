@@ -147,7 +147,8 @@ extension Raft {
         self.leadership?.peers.map {
             PeerStatus(
                 id: $0.id, match: $0.match, isRecentlyActive: $0.recentlyActive, needsSnapshot: $0.state == .snapshot,
-                isHealthy: $0.isHealthy, acknowledged: $0.acknowledgedRoundStart)
+                isHealthy: $0.isHealthy, acknowledged: $0.acknowledgedRoundStart,
+                stored: max($0.match, $0.earlierMatch))
         } ?? []
     }
 }
@@ -165,4 +166,6 @@ public struct PeerStatus: Hashable, Sendable {
     package var isHealthy: Bool
     /// The start of the newest heartbeat round to which the peer has responded within a lease.
     package var acknowledged: MonotonicInstant?
+    /// The index of the last entry that the peer is known to have stored, even under an earlier leader.
+    package var stored: LogIndex
 }

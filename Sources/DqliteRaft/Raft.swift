@@ -158,6 +158,9 @@ public struct Raft: Sendable {
     /// Returns the term of an entry, or `nil` if the log does not have it.
     package func term(at index: LogIndex) -> Term? { self.log.term(at: index) }
 
+    /// The time since a follower last heard from a leader, as of the last tick.
+    package var leaderSilence: Duration { self.contactSince.map { self.now - $0 } ?? .zero }
+
     var isOnlyVoter: Bool {
         self.configuration.voters == [self.id] && self.configuration.isVoter(self.id, in: self.directory)
     }

@@ -38,6 +38,11 @@
                 #expect(try await shell.enter("SELECT x;") == "Error: no such column: x\nshop*> ")
                 let conflict = try await shell.enter("INSERT OR ROLLBACK INTO item VALUES (1, 2);")
                 #expect(conflict.hasSuffix("\nThe transaction has ended.\nshop> "))
+                // The count below shows that the rest of a pasted transaction has not run.
+                try await shell.enter("BEGIN;")
+                shell.type("INSERT OR ROLLBACK INTO item VALUES (1, 2);\nDELETE FROM item;\nCOMMIT;\n")
+                try await shell.wait { $0.contains("The transaction has ended.") }
+                try await shell.prompt()
 
                 // Ctrl-C discards a statement that is incomplete, and interrupts one that runs.
                 try await shell.enter("DELETE FROM item")

@@ -32,6 +32,13 @@ struct ClusterSurvey: Sendable {
         return known.filter { $0.isOld || $0.report.clusterNumber == cluster }.max { rank($0.report) < rank($1.report) }
     }
 
+    /// Two addresses whose nodes belong to different clusters, or `nil` if there are none.
+    var conflict: (DqliteAddress, DqliteAddress)? {
+        let known = self.answers.filter { !$0.isOld && !$0.report.members.isEmpty }
+        return known.first { $0.report.clusterNumber != known[0].report.clusterNumber }
+            .map { (known[0].address, $0.address) }
+    }
+
     /// The addresses of the members that have not been asked yet.
     var unasked: [DqliteAddress] {
         (self.best?.report.members ?? []).filter { self.answer(of: $0) == nil }
@@ -84,6 +91,7 @@ struct ClusterSurvey: Sendable {
                 report.programVersion, report.failureDomain, report.weight
             )
             if report.diskSize > 0 { (member.freeDiskSpace, member.diskSize) = (report.diskFree, report.diskSize) }
+            if !report.backupError.isEmpty { member.backupError = report.backupError }
             if report.backupAgeMilliseconds > 0 { member.backupAge = .milliseconds(report.backupAgeMilliseconds) }
         }
         if let (health, problem) = self.problem(of: view, answer?.report, best) {

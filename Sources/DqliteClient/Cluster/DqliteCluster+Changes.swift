@@ -22,7 +22,13 @@ extension DqliteCluster {
         }
         try await self.onLeader { status, leader throws(DqliteError) in
             if let member = status.member(named: "\(node.serverID)") ?? status.member(named: node.address) {
-                if member.id == node.serverID, member.address == node.address { return }
+                if member.id == node.serverID, member.address == node.address {
+                    // An interrupted call leaves a spare, or an automatic standby.
+                    let isUnfinished = member.role == .standby && member.isAutomatic && role == .voter
+                    if member.role == .spare || isUnfinished || member.role == role && member.isAutomatic { return }
+                    throw Self.refusal(
+                        "\(member.name) is already a \(member.role.rawValue); assign it another role instead")
+                }
                 throw Self.refusal(
                     "cannot add node \(node.serverID) at \(node.address), because node \(member.id) at "
                         + "\(member.address) is a member; remove that one, or start the new one with another --id")
@@ -156,7 +162,11 @@ extension DqliteCluster {
                     try await body(status, connection)
                 }
             } catch {
-                let mayPass = error.isAboutLeader || error.server?.extendedResultCode == FailureCode.busy
+                var mayPass = error.isAboutLeader || error.server?.extendedResultCode == FailureCode.busy
+                // Somebody else may have changed the members at the same time.
+                if !mayPass, error.server != nil, let now = try? await self.status() {
+                    mayPass = now.members.map(\.id) != status.members.map(\.id)
+                }
                 guard mayPass, ContinuousClock.now < end else { throw error }
                 try await Self.pause()
             }

@@ -40,15 +40,22 @@ public struct DqliteCluster: Sendable {
     /// Asks all members for their state. This needs no leader, and waits 2 seconds for a node that does not respond.
     ///
     /// - Throws: ``DqliteError/Code-swift.struct/connectFailed`` if no node that belongs to a cluster responds. The
-    ///   message names each address with its error.
+    ///   message names each address with its error. ``DqliteError/Code-swift.struct/invalidConfiguration`` if the
+    ///   addresses belong to different clusters.
     public func status() async throws(DqliteError) -> DqliteClusterStatus {
         var survey = ClusterSurvey()
         await self.ask(self.addresses, &survey)
+        if let (one, other) = survey.conflict {
+            throw DqliteError(
+                .invalidConfiguration,
+                message: "the nodes at \(one) and \(other) belong to different clusters; name the members of only one")
+        }
         // A follower's list of members can be outdated, so the leader may name further ones.
         for _ in 0..<2 { await self.ask(survey.unasked, &survey) }
         if survey.isAmbiguous, let leader = survey.best?.address {
-            survey.sinceFailures = .milliseconds(600)
-            try? await Task.sleep(for: survey.sinceFailures)
+            survey.sinceFailures = .milliseconds(500)
+            // The leader's clock advances in ticks.
+            try? await Task.sleep(for: survey.sinceFailures + .milliseconds(200))
             survey.answers.removeAll { $0.address == leader }
             await self.ask([leader], &survey)
         }

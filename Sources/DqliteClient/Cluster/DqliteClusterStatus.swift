@@ -43,6 +43,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var diskSize: UInt64?
         /// The age of the member's last scheduled backup, or `nil` if it has none.
         public var backupAge: Duration?
+        /// A human-readable reason why a scheduled backup has failed since the last complete one.
+        public var backupError: String?
         public var failureDomain: UInt64?
         public var weight: UInt64?
 

@@ -53,5 +53,8 @@ enum StatusFormat: String, ExpressibleByArgument, CaseIterable {
 /// Writes text to standard output immediately.
 func show(_ text: String) throws {
     print(text, terminator: "")
-    guard fflush(nil) == 0 else { throw Refusal("cannot write the output: \(String(cString: strerror(errno)))") }
+    if fflush(nil) == 0 { return }
+    // A reader such as `head` has all that it wants.
+    if errno == EPIPE { throw ExitCode.success }
+    throw Refusal("cannot write the output: \(String(cString: strerror(errno)))")
 }

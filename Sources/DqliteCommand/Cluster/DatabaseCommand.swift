@@ -21,7 +21,7 @@ struct DatabaseCommand: ParsableCommand {
         @Option(help: "The form of the output.") var format = StatusFormat.table
 
         func run() async throws {
-            let names = try await self.cluster.withConnection { try await $0.databaseNames() }
+            let names = try await self.cluster.databaseNames()
             try show(self.format == .json ? jsonLine(names) : names.map { Terminal.safe($0) + "\n" }.joined())
         }
     }
@@ -37,7 +37,7 @@ struct DatabaseCommand: ParsableCommand {
 
         func run() async throws {
             let shown = Terminal.safe(self.name)
-            let names = try await self.cluster.withConnection { try await $0.databaseNames() }
+            let names = try await self.cluster.databaseNames()
             guard names.contains(where: self.name.hasSameBytes) else {
                 throw Refusal("the database \(shown) does not exist; see \"dqlite database list\"")
             }
@@ -48,5 +48,13 @@ struct DatabaseCommand: ParsableCommand {
             try await self.cluster.withConnection { try await $0.deleteDatabase(self.name) }
             try show("The database \(shown) is deleted.\n")
         }
+    }
+}
+
+extension ClusterOptions {
+    /// Throws an error if the addresses belong to several clusters, of which a client would choose any.
+    fileprivate func databaseNames() async throws -> [String] {
+        _ = try await self.withCluster { try await $0.statusWithLeader() }
+        return try await self.withConnection { try await $0.databaseNames() }
     }
 }

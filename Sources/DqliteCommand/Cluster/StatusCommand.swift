@@ -20,10 +20,15 @@ struct StatusCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard self.watch else {
-            let status = try await self.cluster.withCluster { try await $0.status() }
-            try show(self.text(status))
-            guard status.isHealthy else { throw ExitCode.failure }
-            return
+            do {
+                let status = try await self.cluster.withCluster { try await $0.status() }
+                // The exit status must not depend on whether the reader stops early.
+                do { try show(self.text(status)) } catch is ExitCode {}
+                if status.isHealthy { return }
+            } catch let refusal as Refusal where self.format == .json {
+                try show(jsonLine(StatusJSON(failure: refusal.description)))
+            }
+            throw ExitCode.failure
         }
         var options = self.cluster
         while true {
@@ -65,9 +70,14 @@ extension DqliteClusterStatus {
         if self.databases.count > Self.listedDatabases {
             names += ", and \(self.databases.count - Self.listedDatabases) more"
         }
-        let lines =
-            self.members.compactMap { member in member.problem.map { "\(member.address) is \(member.health): \($0)." } }
-            + ["Databases: \(names.isEmpty ? "none" : names)", self.summary]
+        var lines: [String] = []
+        for member in self.members {
+            if let problem = member.problem { lines.append("\(member.address) is \(member.health): \(problem).") }
+            if let error = member.backupError {
+                lines.append("\(member.address) has failed to save a backup: \(error).")
+            }
+        }
+        lines += ["Databases: \(names.isEmpty ? "none" : names)", self.summary]
         return Terminal.table(header + (hasBackups ? ["BACKUP"] : []), rows) + "\n"
             + lines.map { Terminal.safe($0) + "\n" }.joined()
     }

@@ -24,6 +24,7 @@ struct StatusJSON: Encodable {
         let diskFreeBytes: UInt64?
         let diskSizeBytes: UInt64?
         let backupAgeSeconds: Double?
+        let backupError: String?
         let failureDomain: UInt64?
         let weight: UInt64?
     }
@@ -53,7 +54,8 @@ struct StatusJSON: Encodable {
                 problem: member.problem, lag: member.lag,
                 lastContactSeconds: member.lastContact.map { $0 / .seconds(1) }, version: member.version,
                 diskFreeBytes: member.freeDiskSpace, diskSizeBytes: member.diskSize,
-                backupAgeSeconds: member.backupAge.map { $0 / .seconds(1) }, failureDomain: member.failureDomain,
+                backupAgeSeconds: member.backupAge.map { $0 / .seconds(1) }, backupError: member.backupError,
+                failureDomain: member.failureDomain,
                 weight: member.weight)
         }
         self.databases = status.databases.map { Database(name: $0.name, fileBytes: $0.fileSize) }

@@ -41,6 +41,12 @@ enum Keyboard {
         return read(self.interrupts.read, &bytes, 256) > 0
     }
 
+    /// Drops the input that the shell has not read yet, such as the rest of a pasted text, until it pauses.
+    static func discardPending() {
+        var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
+        while poll(&input, 1, 100) > 0, input.revents == Int16(POLLIN), tcflush(STDIN_FILENO, TCIFLUSH) == 0 {}
+    }
+
     /// Waits for the next byte of standard input, or for Ctrl-C.
     static func next() -> Key {
         while true {

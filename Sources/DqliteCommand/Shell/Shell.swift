@@ -52,7 +52,13 @@ struct Shell {
             } catch {
                 self.report(error)
                 self.formatter = await runner.formatter
-                if line != nil, await !Self.recover(runner, from: error) { return false }
+                guard line != nil else { return true }
+                let began = await runner.isInTransaction || wasInTransaction
+                let hasSession = await Self.recover(runner, from: error)
+                // The remaining statements of a pasted transaction would each be committed on their own.
+                let continues = await runner.isInTransaction && hasSession
+                if began, !continues { await StandardStreams.blocking { Keyboard.discardPending() } }
+                if !hasSession { return false }
             }
             if line == nil { return true }
         }

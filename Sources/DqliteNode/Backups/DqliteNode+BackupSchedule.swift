@@ -8,6 +8,12 @@ extension DqliteNode {
     /// backups of the other members count too.
     var lastBackupAge: Duration? { self.backupTimer.withLock { $0?.age(now: .now) } }
 
+    /// The reason why this node has failed to save a backup, or `nil` if there is a newer backup or was no failure.
+    var lastBackupError: String? {
+        guard let (reason, time) = self.backupFailure.withLock({ $0 }) else { return nil }
+        return self.lastBackupAge.map { $0 < .now - time } == true ? nil : reason
+    }
+
     /// Saves all databases whenever a backup is due. Runs until the task is canceled.
     func backUpRegularly(_ member: Member) async throws {
         let settings = self.configuration.backups
@@ -24,6 +30,7 @@ extension DqliteNode {
             } catch {
                 try Task.checkCancellation()
                 self.backupTimer.withLock { $0?.failed(now: .now) }
+                self.backupFailure.withLock { $0 = (Self.message(of: error), .now) }
                 self.logger.error(
                     "Cannot save a backup; retrying later",
                     metadata: ["file.path": "\(folder.path)", "error": "\(Self.message(of: error))"])

@@ -38,6 +38,7 @@ public final class DqliteNode: Service {
     let watchers = LeadershipWatchers()
     /// The state of the scheduled backups, or `nil` if there are none.
     let backupTimer = Mutex<BackupTimer?>(nil)
+    let backupFailure = Mutex<(reason: String, time: ContinuousClock.Instant)?>(nil)
 
     /// Creates a node without starting it.
     ///
@@ -149,7 +150,7 @@ public final class DqliteNode: Service {
         // Without an identity, the ID may be only a guess.
         if (try? directory.identity()) != nil { place.id = id }
         let ending = Ending()
-        let metrics = NodeMetrics()
+        let metrics = NodeMetrics(keepsDurations: self.configuration.httpAddress != nil)
         let connections = Connections(limits: self.configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: self.configuration, logger: self.logger, connections: connections)
         // Bind first, because other nodes need an address with the actual port. Connections are accepted later.

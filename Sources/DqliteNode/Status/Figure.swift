@@ -48,6 +48,9 @@ struct Figure: Sendable {
             label: "dqlite_node_backup_age_seconds", "The age of the last scheduled backup, if there is one",
             value: { $0.backupAgeMilliseconds == 0 ? nil : Double($0.backupAgeMilliseconds) / 1000 }),
         Figure(
+            label: "dqlite_node_backup_failed", "1 if a scheduled backup has failed since the last complete one",
+            value: { $0.backupError.isEmpty ? 0 : 1 }),
+        Figure(
             label: "dqlite_member_silence_seconds", "The time since a member last responded to this leader",
             member: { Double($0.silenceMilliseconds) / 1000 }),
         Figure(

@@ -66,7 +66,8 @@ extension Member {
         defer { timeout.cancel() }
         self.driver.confirmFreshness(within: .seconds(1)) { continuation.yield((try? $0.get()) != nil) }
         guard await results.first(where: { _ in true }) == true else {
-            return self.driver.view.leader == nil ? "this node knows no leader" : "this node lags behind the leader"
+            let hasLeader = ((try? await self.reportOfRaft())?.leaderID ?? 0) != 0
+            return hasLeader ? "this node lags behind the leader" : "this node knows no leader"
         }
         return own.awaitsVote ? "this node does not have its vote yet" : nil
     }
@@ -78,6 +79,7 @@ extension DqliteNode {
         guard let member = self.member.withLock({ $0 }), var report = try? await member.fullReport() else { return nil }
         report.weight = self.clients.withLock { $0 }?.weight ?? 0
         report.backupAgeMilliseconds = self.lastBackupAge.map { max(1, $0.wholeMilliseconds) } ?? 0
+        report.backupError = self.lastBackupError ?? ""
         return report
     }
 }

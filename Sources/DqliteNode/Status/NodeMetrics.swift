@@ -47,6 +47,11 @@ final class NodeMetrics: Sendable {
     private let open = Meter(label: "dqlite_node_connections_open")
     let requests = Dictionary(uniqueKeysWithValues: RequestKind.allCases.map { ($0, Requests($0)) })
 
+    private let keepsDurations: Bool
+
+    /// - Parameter keepsDurations: Whether to fill the buckets, which only `/metrics` reads.
+    init(keepsDurations: Bool = false) { self.keepsDurations = keepsDurations }
+
     func connectionAccepted() { self.accepted.increment() }
 
     func connectionsChanged(count: Int) {
@@ -61,6 +66,7 @@ final class NodeMetrics: Sendable {
         requests.count.increment()
         if failed { requests.failures.increment() }
         requests.duration.recordNanoseconds(nanoseconds)
+        guard self.keepsDurations else { return }
         requests.nanoseconds.increment(by: nanoseconds)
         requests.buckets[Requests.bounds.firstIndex { nanoseconds <= $0 } ?? Requests.bounds.count].increment()
     }

@@ -8,7 +8,9 @@ extension RaftCore {
         report.serverID = self.raft.id.rawValue
         report.clusterVersion = UInt64(self.raft.configuration.version.rawValue)
         report.term = self.raft.term.rawValue
-        report.leaderID = self.raft.leader?.rawValue ?? 0
+        // A node that cannot start an election never forgets its leader.
+        let hasContact = self.raft.role == .leader || self.raft.leaderSilence <= self.settings.electionTimeout * 2
+        report.leaderID = hasContact ? self.raft.leader?.rawValue ?? 0 : 0
         report.commitIndex = self.raft.commitIndex.rawValue
         if self.raft.isRestored { report.problem = "its data directory is an old copy" }
         if self.shortage.exists { report.problem = "its log cannot grow; the disk may be full" }
@@ -19,7 +21,7 @@ extension RaftCore {
             (member.awaitsVote, member.automatic) = (server.awaitsVote, server.isAutomatic)
             guard let peer = peers.first(where: { $0.id == server.id }) else { return member }
             (member.follows, member.needsSnapshot, member.damaged) = (true, peer.needsSnapshot, !peer.isHealthy)
-            member.lag = report.commitIndex - min(report.commitIndex, peer.match.rawValue)
+            member.lag = report.commitIndex - min(report.commitIndex, peer.stored.rawValue)
             member.silenceMilliseconds = self.silence(of: peer, now: now).wholeMilliseconds
             return member
         }

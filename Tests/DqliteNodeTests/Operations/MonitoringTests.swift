@@ -40,6 +40,14 @@ struct MonitoringTests {
                     """), "\(degraded)")
             try await cluster.wait { cluster.output(0).contains(#""health":"down""#) }
 
+            // A new leader knows from the former one which entries the member has.
+            try await cluster.run("dqlite transfer --members 10.0.0.1:9001 10.0.0.2:9001")
+            try await cluster.run("dqlite transfer --members 10.0.0.1:9001 10.0.0.1:9001")
+            let metrics = try await cluster.http(1, "GET /metrics HTTP/1.1")
+            let committed = try #require(
+                metrics.firstMatch(of: /\ndqlite_node_commit_index (\d+)/).flatMap { Int($0.1) })
+            #expect(try await cluster.status().members.compactMap(\.lag).allSatisfy { $0 < committed })
+
             cluster.signal(1, SIGSTOP)
             try await cluster.wait { try await cluster.status().summary.contains("only 1 of its 3 voters") }
             let leaderless = try await cluster.attempt(Self.command)
@@ -87,6 +95,40 @@ struct MonitoringTests {
             let taken = try await cluster.attempt(
                 "dqlite node --address 10.0.0.4:9001 --data-dir DIR --http 127.0.0.1:\(cluster.httpPort(1))", on: 4)
             #expect(taken.status == 1 && taken.errors.contains("for --http: Address already in use"), "\(taken)")
+        }
+    }
+
+    @Test func showsFailedAndCompleteBackups() async throws {
+        try await PrintedCluster.with { cluster in
+            try await cluster.run("touch backups")
+            let options = "--backup-dir \(cluster.path)/backups --backup-interval 1s"
+            try cluster.startMembers([1], "10.0.0.1:9001", options: options)
+            try await cluster.waitUntilHealthy(voters: [1])
+            try await cluster.sql("CREATE TABLE t (x)")
+            func metrics() async throws -> String { try await cluster.http(1, "GET /metrics HTTP/1.1") }
+            try await cluster.wait { try await metrics().contains("\ndqlite_node_backup_failed 1\n") }
+            #expect(try await cluster.run("dqlite status --members 10.0.0.1:9001").contains("failed to save a backup"))
+            try await cluster.run("rm backups")
+            try await cluster.wait { try await metrics().contains("\ndqlite_node_backup_failed 0\n") }
+            #expect(try await metrics().contains("\ndqlite_node_backup_age_seconds "))
+            let status = try await cluster.run("dqlite status --members 10.0.0.1:9001")
+            #expect(status.contains("  BACKUP\n") && !status.contains("failed"))
+        }
+    }
+
+    @Test func standbyNoticesThatItHasNoLeader() async throws {
+        try await PrintedCluster.with { cluster in
+            try cluster.start(1, members: "10.0.0.1:9001")
+            try cluster.start(
+                2,
+                "dqlite node --address 10.0.0.2:9001 --join 10.0.0.1:9001 --role standby --data-dir DIR"
+                    + " --secret-file /etc/dqlite/secret")
+            for value in [1, 0] {
+                try await cluster.wait {
+                    try await cluster.http(2, "GET /metrics HTTP/1.1").contains("\ndqlite_node_has_leader \(value)\n")
+                }
+                cluster.stop(1, with: SIGKILL)
+            }
         }
     }
 

@@ -141,6 +141,7 @@ final class PrintedCluster {
             var id, address, role, health: String
             var leader, automatic: Bool
             var version, problem: String?
+            var lag: Int?
         }
 
         var healthy = false
@@ -152,7 +153,6 @@ final class PrintedCluster {
 
     func status() async throws -> Status {
         let ended = try await self.attempt("dqlite status --format json --members \(self.running)")
-        guard !ended.output.isEmpty else { return Status(summary: ended.errors) }
         let status = try JSONDecoder().decode(Status.self, from: Data(ended.output.utf8))
         #expect((ended.status == 0) == status.healthy)
         return status

@@ -100,6 +100,7 @@ struct ProcedureTests {
                 ("transfer 10.0.0.3:9001", "cannot lead, because it accepts no connection"),
                 ("member remove 10.0.0.9:9001", "is neither the address nor the ID of a member"),
                 ("member add 10.0.0.4:9001", "start the node first"),
+                ("member add --role standby 10.0.0.2:9001", "is already a voter"),
             ]
             for (command, reason) in wrong {
                 let ended = try await cluster.attempt("dqlite \(command) --members 10.0.0.1:9001")
@@ -109,6 +110,10 @@ struct ProcedureTests {
             try await cluster.wait { cluster.output(6).contains("READY") }
             let foreign = try await cluster.attempt("dqlite member add --members 10.0.0.1:9001 10.0.0.6:9001")
             #expect(foreign.status == 1 && foreign.errors.contains("belongs to another cluster"), "\(foreign)")
+            for command in ["status", "database delete bookmarks", "member remove 1"] {
+                let mixed = try await cluster.attempt("dqlite \(command) --members 10.0.0.6:9001,10.0.0.1:9001")
+                #expect(mixed.status == 1 && mixed.errors.contains("belong to different clusters"), "\(mixed)")
+            }
             cluster.stop(6)
 
             try await cluster.run("dqlite member remove --members 10.0.0.1:9001 10.0.0.3:9001")

@@ -599,6 +599,11 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
     set {_uniqueStorage()._weight = newValue}
   }
 
+  public var backupError: String {
+    get {_storage._backupError}
+    set {_uniqueStorage()._backupError = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1807,7 +1812,7 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -1829,6 +1834,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _backupAgeMs: UInt64 = 0
     var _failureDomain: UInt64 = 0
     var _weight: UInt64 = 0
+    var _backupError: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1858,6 +1864,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _backupAgeMs = source._backupAgeMs
       _failureDomain = source._failureDomain
       _weight = source._weight
+      _backupError = source._backupError
     }
   }
 
@@ -1895,6 +1902,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 17: try { try decoder.decodeSingularUInt64Field(value: &_storage._backupAgeMs) }()
         case 18: try { try decoder.decodeSingularUInt64Field(value: &_storage._failureDomain) }()
         case 19: try { try decoder.decodeSingularUInt64Field(value: &_storage._weight) }()
+        case 20: try { try decoder.decodeSingularStringField(value: &_storage._backupError) }()
         default: break
         }
       }
@@ -1960,6 +1968,9 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       if _storage._weight != 0 {
         try visitor.visitSingularUInt64Field(value: _storage._weight, fieldNumber: 19)
       }
+      if !_storage._backupError.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._backupError, fieldNumber: 20)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1988,6 +1999,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._backupAgeMs != rhs_storage._backupAgeMs {return false}
         if _storage._failureDomain != rhs_storage._failureDomain {return false}
         if _storage._weight != rhs_storage._weight {return false}
+        if _storage._backupError != rhs_storage._backupError {return false}
         return true
       }
       if !storagesAreEqual {return false}

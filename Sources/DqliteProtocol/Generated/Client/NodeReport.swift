@@ -42,6 +42,8 @@ public struct NodeReport: Hashable, Sendable {
     public var failureDomain: UInt64
     /// The node's weight.
     public var weight: UInt64
+    /// A human-readable reason why a scheduled backup has failed since the last complete one, or empty.
+    public var backupError: String
 
     @inlinable
     public init(
@@ -63,7 +65,8 @@ public struct NodeReport: Hashable, Sendable {
         databases: [DatabaseReport] = [],
         backupAgeMilliseconds: UInt64 = 0,
         failureDomain: UInt64 = 0,
-        weight: UInt64 = 0
+        weight: UInt64 = 0,
+        backupError: String = ""
     ) {
         self.serverID = serverID
         self.address = address
@@ -84,6 +87,7 @@ public struct NodeReport: Hashable, Sendable {
         self.backupAgeMilliseconds = backupAgeMilliseconds
         self.failureDomain = failureDomain
         self.weight = weight
+        self.backupError = backupError
     }
 }
 
@@ -116,6 +120,7 @@ extension NodeReport: ProtobufMessage {
         if self.backupAgeMilliseconds != 0 { size &+= 2 &+ varintSize(self.backupAgeMilliseconds) }
         if self.failureDomain != 0 { size &+= 2 &+ varintSize(self.failureDomain) }
         if self.weight != 0 { size &+= 2 &+ varintSize(self.weight) }
+        if !self.backupError.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.backupError.utf8.count) }
         return size
     }
 
@@ -142,6 +147,7 @@ extension NodeReport: ProtobufMessage {
         }
         if self.failureDomain != 0 { writer.varint(self.failureDomain, key: ProtobufKey.failureDomain) }
         if self.weight != 0 { writer.varint(self.weight, key: ProtobufKey.weight) }
+        if !self.backupError.isEmpty { writer.string(self.backupError, key: ProtobufKey.backupError) }
     }
 
     @inlinable
@@ -172,6 +178,7 @@ extension NodeReport: ProtobufMessage {
             case ProtobufKey.backupAgeMilliseconds: self.backupAgeMilliseconds = try reader.varint()
             case ProtobufKey.failureDomain: self.failureDomain = try reader.varint()
             case ProtobufKey.weight: self.weight = try reader.varint()
+            case ProtobufKey.backupError: self.backupError = try reader.string()
             default: try reader.skip(key)
             }
         }
@@ -200,5 +207,6 @@ extension NodeReport {
         @inlinable public static var backupAgeMilliseconds: UInt32 { 136 }
         @inlinable public static var failureDomain: UInt32 { 144 }
         @inlinable public static var weight: UInt32 { 152 }
+        @inlinable public static var backupError: UInt32 { 162 }
     }
 }
