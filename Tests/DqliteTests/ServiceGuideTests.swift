@@ -38,7 +38,8 @@ struct ServiceGuideTests {
 
             let seeds = try #require(database.status).servers.map(\.address)
             let store = DqliteYAMLServerStore(path: directory + "/cluster.yaml")
-            let client = DqliteClient(configuration: .init(seeds: seeds, database: "notes"), store: store, logger: logger)
+            let settings = DqliteClientConfiguration(seeds: seeds, database: "notes")
+            let client = DqliteClient(configuration: settings, store: store, logger: logger)
             let port = try LoopbackPort()
             let address = DqliteAddress.hostname("127.0.0.1", port: port.number)
             try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -48,7 +49,9 @@ struct ServiceGuideTests {
                     try await leader.assign(.standby, to: 4)
                     try await leader.removeMember(4)
                 }
-                while try await store.servers().first?.address != seeds[0] { try await Task.sleep(for: .milliseconds(10)) }
+                while try await store.servers().first?.address != seeds[0] {
+                    try await Task.sleep(for: .milliseconds(10))
+                }
                 tasks.cancelAll()
             }
             withExtendedLifetime(port) {}
