@@ -47,7 +47,9 @@ struct EngineStopTests {
         let last = try three.startExec("INSERT INTO t VALUES (3)")
         three.waitUntilQueued()
         two.session.interrupt()
-        #expect(sink.waitForEnd() == .failure(EngineError(code: 9, message: "interrupted")))
+        var expected = EngineError(code: 9, message: "interrupted")
+        expected.awaitedWriteLock = true
+        #expect(sink.waitForEnd() == .failure(expected))
         #expect(try two.query("SELECT 1").rows == [[.integer(1)]])
         try one.exec("COMMIT")
         _ = try TestSession.result(of: last)
@@ -104,7 +106,9 @@ struct EngineStopTests {
         #expect(paused.waitForEnd() == .failure(expected))
         try session.exec("CREATE TABLE t (a); BEGIN IMMEDIATE")
         let other = try engine.session()
-        #expect(failure { try other.exec("INSERT INTO t VALUES (1)", timeout: timeout) } == expected)
+        var lockedOut = expected
+        lockedOut.awaitedWriteLock = true
+        #expect(failure { try other.exec("INSERT INTO t VALUES (1)", timeout: timeout) } == lockedOut)
         // Keep the only reader thread busy, so that the other request never starts. Writers have threads of their own.
         let reader = try engine.session()
         let running = try reader.startQuery(endless)
