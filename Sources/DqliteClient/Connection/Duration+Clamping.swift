@@ -6,5 +6,6 @@ extension Duration {
 }
 
 extension TimeAmount {
-    init(clamping duration: Duration) { self.init(duration.representable) }
+    /// Converts a time limit. NIO itself would turn a very large negative one into the longest positive one.
+    init(clamping duration: Duration) { self.init(Swift.max(.zero, duration.representable)) }
 }
