@@ -121,9 +121,6 @@ private final class Download: Sendable {
                 lastResponse = .now
             }
         }
-        throw DumpError(description: "\(self.address) has made no progress for \(timeout); the backup was not saved")
+        throw Refusal("\(self.address) has made no progress for \(timeout); the backup was not saved")
     }
 }
-
-/// The reason why a database cannot be saved.
-private struct DumpError: Error, CustomStringConvertible { let description: String }

@@ -31,7 +31,7 @@ struct PartQueue {
 
     /// The size of the parts in memory, in bytes, at which they move to the file.
     static let maximumMemory = 8 << 20
-    /// The size of the file, in bytes, from which no more parts move there.
+    /// The size limit of the file, in bytes. When the file reaches it, no more parts are written to it.
     static let maximumFileSize = 4 << 30
 
     private var spooled: CircularBuffer<Spooled>?

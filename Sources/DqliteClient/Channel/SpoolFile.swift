@@ -15,6 +15,7 @@ final class SpoolFile: Sendable {
     /// Creates the file in `TMPDIR`, or returns `nil` if that is not possible.
     init?() {
         let directory = getenv("TMPDIR").map { String(cString: $0) } ?? ""
+        // `mkstemp` replaces the last six characters with random ones.
         var path = Array("\(directory.isEmpty ? "/tmp" : directory)/dqlite-rows-XXXXXX".utf8CString)
         let descriptor = mkstemp(&path)
         guard descriptor >= 0 else { return nil }

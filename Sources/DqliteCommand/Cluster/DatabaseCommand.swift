@@ -1,14 +1,6 @@
 import ArgumentParser
 import DqliteClient
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
-
 /// `dqlite database`, which lists and deletes the databases of a running cluster.
 struct DatabaseCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -41,7 +33,7 @@ struct DatabaseCommand: ParsableCommand {
             guard names.contains(where: self.name.hasSameBytes) else {
                 throw Refusal("the database \(shown) does not exist; see \"dqlite database list\"")
             }
-            if !self.yes, isatty(STDIN_FILENO) == 1 {
+            if !self.yes, Keyboard.isPresent {
                 try show("Delete all data of \(shown) on all nodes? [y/N] ")
                 guard ["y", "yes"].contains(readLine()?.lowercased()) else { throw Refusal("nothing was deleted") }
             }

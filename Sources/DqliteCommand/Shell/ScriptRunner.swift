@@ -1,4 +1,5 @@
 import DqliteClient
+import DqliteNode
 import NIOCore
 
 /// Runs the input of `dqlite sql` in one session, and prints the results.
@@ -74,9 +75,7 @@ actor ScriptRunner {
     func databaseExists() async -> Bool {
         // Only the mode `rwc` opens a missing database. The last mode in a URI counts.
         var uri = String(self.database.prefix { $0 != "#" })
-        if !uri.hasPrefix("file:") {
-            uri = "file:" + self.database.utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }.joined()
-        }
+        if !uri.hasPrefix("file:") { uri = "file:" + self.database.percentEncoded }
         do throws(DqliteError) {
             try await self.connection.openSession(database: uri + (uri.contains("?") ? "&" : "?") + "mode=ro").close()
             return true

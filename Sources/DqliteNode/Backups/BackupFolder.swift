@@ -167,5 +167,5 @@ extension UInt8 {
 
 extension String {
     /// The text with all of its bytes percent-encoded.
-    var percentEncoded: String { self.utf8.map { "%" + $0.hexadecimal }.joined() }
+    package var percentEncoded: String { self.utf8.map { "%" + $0.hexadecimal }.joined() }
 }

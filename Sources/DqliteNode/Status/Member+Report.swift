@@ -46,9 +46,8 @@ extension Member {
             }
             report.logSize = UInt64(self.log.status.size)
             report.databases = ((try? self.engines.engine?.databaseNames()) ?? []).map { name in
-                var file = stat()
-                let exists = stat(self.directory.databases + "/" + name, &file) == 0
-                return DatabaseReport(name: name, fileSize: exists ? UInt64(file.st_size) : 0)
+                let size = PlainDatabase.size(ofFile: self.directory.databases + "/" + name)
+                return DatabaseReport(name: name, fileSize: UInt64(size ?? 0))
             }
             return report
         }
