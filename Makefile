@@ -26,11 +26,11 @@ install: ## Install the program dqlite with shell completions (PREFIX=/usr/local
 	@scripts/install "$(or $(PREFIX),/usr/local)" "$(PROGRAM)"
 
 # DESTDIR, LIBDIR, CC, CPPFLAGS, CFLAGS, and LDFLAGS are optional.
-install-c: ## Install the client library for C, without Swift (PREFIX=/usr/local)
+install-c: ## Install the client library for C, without Swift (PREFIX=/usr/local, TLS=openssl)
 	@scripts/install-c "$(or $(PREFIX),/usr/local)"
 
 test: ## Build everything and run all tests
-	@scripts/install-dependencies sqlite sqlite-shell protobuf $(if $(filter Linux,$(shell uname)),c-dqlite shell)
+	@scripts/install-dependencies sqlite sqlite-shell protobuf openssl $(if $(filter Linux,$(shell uname)),c-dqlite shell)
 	@scripts/test
 
 test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=30)
@@ -65,11 +65,11 @@ simulate: ## Simulate clusters with faults (SEEDS=1000, SECONDS=N, or SEED=N)
 	@scripts/simulate $(if $(SEED),--seed $(SEED) --trace,$(if $(SEEDS),--seeds $(SEEDS)) \
 	    $(if $(SECONDS),--seconds $(SECONDS)) $(if $(SEEDS)$(SECONDS),,--seeds 1000))
 
-# SEED=N, NODES=N, and FAULTS=kill,stop,partition,... are optional.
+# SEED=N, NODES=N, TLS=yes, and FAULTS=kill,stop,partition,... are optional.
 torture: ## Run a real cluster under faults and check what clients saw (MINUTES=2)
 	@scripts/install-dependencies sqlite protobuf
 	@scripts/torture --minutes $(or $(MINUTES),2) $(if $(SEED),--seed $(SEED)) $(if $(NODES),--nodes $(NODES)) \
-	    $(if $(FAULTS),--faults $(FAULTS))
+	    $(if $(FAULTS),--faults $(FAULTS)) $(if $(filter-out no,$(TLS)),--tls)
 
 crash-test: ## Repeatedly kill a node under load, and check its data (KILLS=200)
 	@scripts/install-dependencies sqlite protobuf
@@ -88,7 +88,7 @@ interop: ## Test the node with an unmodified go-dqlite client
 	@scripts/interop
 
 test-c: ## Test the client library for C with sanitizers, faulty servers, and failovers
-	@scripts/install-dependencies sqlite protobuf python c-dqlite c-client
+	@scripts/install-dependencies sqlite protobuf python c-dqlite c-client openssl go-dqlite
 	@scripts/test-clients c
 
 benchmark: ## Compare the speed of a node with plain SQLite, and of a cluster with C dqlite

@@ -10,6 +10,8 @@ let settings: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
 ]
 
+let withTLS = TargetDependencyCondition.when(traits: ["TLS"])
+
 let package = Package(
     name: "swift-dqlite",
     platforms: [.macOS(.v15)],
@@ -26,16 +28,22 @@ let package = Package(
         .plugin(name: "DqliteQueriesPlugin", targets: ["DqliteQueriesPlugin"]),
     ],
     traits: [
+        .default(enabledTraits: ["TLS"]),
+        .trait(name: "TLS", description: "Encrypts connections. Without it, programs do not build or link BoringSSL."),
         .trait(
             name: "PlantedDefects",
-            description: "Compiles in defects that the project's own tests must detect. Never enable it elsewhere.")
+            description: "Compiles in defects that the project's own tests must detect. Never enable it elsewhere."),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
+        .package(url: "https://github.com/apple/swift-asn1", from: "1.7.0"),
+        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.0"),
+        .package(url: "https://github.com/apple/swift-crypto", "3.12.3"..<"5.0.0"),
         .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
         .package(url: "https://github.com/jpsim/Yams", "5.0.1"..<"7.0.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
@@ -64,6 +72,18 @@ let package = Package(
             dependencies: [
                 "DqliteMembership", "DqliteThreads", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: withTLS),
+                .product(name: "NIOTLS", package: "swift-nio", condition: withTLS),
+            ],
+            swiftSettings: settings),
+        // Issues certificates. Only the program `dqlite` and the tests link it.
+        .target(
+            name: "DqliteCertificates",
+            dependencies: [
+                "DqliteMembership", "DqliteTransport",
+                .product(name: "Crypto", package: "swift-crypto", condition: withTLS),
+                .product(name: "SwiftASN1", package: "swift-asn1", condition: withTLS),
+                .product(name: "X509", package: "swift-certificates", condition: withTLS),
             ],
             swiftSettings: settings),
 
@@ -103,7 +123,7 @@ let package = Package(
         .executableTarget(
             name: "DqliteCommand",
             dependencies: [
-                "CSQLite", "DqliteClient", "DqliteNode", "QueryGeneration",
+                "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode", "DqliteTransport", "QueryGeneration",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -400,13 +420,16 @@ let package = Package(
         .testTarget(
             name: "DqliteNodeTests",
             dependencies: [
-                "CReplicaPager", "CSQLite", "Dqlite", "DqliteClient", "DqliteEngine", "DqliteFraming", "DqliteLog",
+                "CReplicaPager", "CSQLite", "Dqlite", "DqliteCertificates", "DqliteClient", "DqliteEngine",
+                "DqliteFraming", "DqliteLog",
                 "DqliteNode", "DqliteProtocol", "DqliteRaft", "DqliteTesting", "DqliteThreads", "DqliteTransport",
                 "DqliteWire", "LogSimulation", "NodeProcess", "TestSupport",
+                .product(name: "Crypto", package: "swift-crypto", condition: withTLS),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: withTLS),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
             exclude: ["Releases/Fixtures", "Releases/record.py"], swiftSettings: settings),

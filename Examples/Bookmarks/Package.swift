@@ -5,7 +5,8 @@ let package = Package(
     name: "Bookmarks",
     platforms: [.macOS(.v15)],
     dependencies: [
-        .package(name: "swift-dqlite", path: "../.."),
+        // This program needs no TLS, and builds faster without it.
+        .package(name: "swift-dqlite", path: "../..", traits: []),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
     ],
     targets: [

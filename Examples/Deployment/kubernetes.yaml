@@ -63,8 +63,9 @@ spec:
             - { name: DQLITE_MEMBER_COUNT, value: "3" }
             - { name: DQLITE_DATA, value: "/var/lib/dqlite/data" }
             - { name: DQLITE_BACKUP_DIR, value: "/var/backups/dqlite" }
-            - { name: DQLITE_INSECURE, value: "yes" }
-            - { name: DQLITE_SECRET, valueFrom: { secretKeyRef: { name: dqlite, key: secret } } }
+            - { name: DQLITE_TLS_CERTIFICATE, value: "/etc/dqlite/tls.crt" }
+            - { name: DQLITE_TLS_KEY, value: "/etc/dqlite/tls.key" }
+            - { name: DQLITE_TLS_CA, value: "/etc/dqlite/ca.crt" }
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 2
@@ -87,6 +88,9 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/dqlite }
             - { name: backups, mountPath: /var/backups/dqlite }
+            - { name: tls, mountPath: /etc/dqlite, readOnly: true }
+      volumes:
+        - { name: tls, secret: { secretName: dqlite, defaultMode: 0440 } }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -3288,7 +3288,7 @@ const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
   (ProtobufCMessageInit) dqlite__servers_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[20] =
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[23] =
 {
   {
     "server_id",
@@ -3530,12 +3530,49 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[20]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "tls_mode",
+    21,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, tls_mode),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "certificate_expiry",
+    22,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, certificate_expiry),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "security_warning",
+    23,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, security_warning),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
   1,   /* field[1] = address */
   9,   /* field[9] = applied_index */
   16,   /* field[16] = backup_age_ms */
   19,   /* field[19] = backup_error */
+  21,   /* field[21] = certificate_expiry */
   2,   /* field[2] = cluster_number */
   3,   /* field[3] = cluster_version */
   8,   /* field[8] = commit_index */
@@ -3548,15 +3585,17 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   10,   /* field[10] = members */
   11,   /* field[11] = problem */
   4,   /* field[4] = program_version */
+  22,   /* field[22] = security_warning */
   0,   /* field[0] = server_id */
   7,   /* field[7] = serving */
   5,   /* field[5] = term */
+  20,   /* field[20] = tls_mode */
   18,   /* field[18] = weight */
 };
 static const ProtobufCIntRange dqlite__node_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 20 }
+  { 0, 23 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -3566,7 +3605,7 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  20,
+  23,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
   1,  dqlite__node_report__number_ranges,

@@ -17,8 +17,8 @@ public import DqliteNode
 /// - `DQLITE_MEMBER_COUNT`: The number of nodes, if `DQLITE_MEMBERS` contains DNS names that several nodes share. See
 ///   ``DqliteNodeConfiguration/Start-swift.enum/membersNamed(_:count:)``.
 /// - `DQLITE_ADDRESS`: The address of this node, which `DQLITE_MEMBERS` must include.
-/// - `DQLITE_SECRET`: A secret of at least 16 bytes, with which the nodes recognize each other.
-/// - `DQLITE_INSECURE`: `yes` allows an address that other machines can reach, although connections are not encrypted.
+/// - `DQLITE_TLS_CERTIFICATE`, `DQLITE_TLS_KEY`, and `DQLITE_TLS_CA`: The files with which the node encrypts its
+///   connections. An address that other machines can reach needs them. `dqlite certificates` creates them.
 public struct DqliteConfiguration: Sendable {
     /// The configuration of the node.
     public var node: DqliteNodeConfiguration
@@ -26,7 +26,7 @@ public struct DqliteConfiguration: Sendable {
     public var callTimeout: Duration = .seconds(5)
     /// The settings of the client. The database replaces the seeds, the name, and the `callTimeout` in them. By
     /// default, the client accepts the largest row that a node can send, and connects with the node's
-    /// ``DqliteNodeConfiguration/dial``.
+    /// ``DqliteNodeConfiguration/dial`` and ``DqliteNodeConfiguration/tls``.
     public var client: DqliteClientConfiguration = {
         var client = DqliteClientConfiguration(seeds: [], database: "")
         client.connection.maximumRowSize = client.connection.maximumFrameSize

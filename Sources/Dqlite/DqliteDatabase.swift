@@ -45,15 +45,11 @@ public final class DqliteDatabase: Service {
         var logger = logger
         if let level = configuration.settings?.logLevel { logger.logLevel = level }
         let node = DqliteNode(configuration: configuration.node, logger: logger)
-        var members = [configuration.node.advertisedAddress ?? configuration.node.address]
-        switch configuration.node.start {
-        case .members(let others), .membersNamed(let others, _): members += others
-        case .join(let others, _): members += others
-        default: break
-        }
+        let members = [configuration.node.advertisedAddress ?? configuration.node.address] + configuration.node.seeds
         var client = configuration.client
         (client.seeds, client.database, client.callTimeout) = (members, name, configuration.callTimeout)
         client.connection.dial = client.connection.dial ?? configuration.node.dial
+        client.connection.tls = client.connection.tls ?? configuration.node.outgoingTLS
         self.client = DqliteClient(configuration: client, logger: logger) { [weak node] address, limits, eventLoop in
             guard let caller = node?.makeCaller(on: eventLoop), caller.address == address.description else {
                 return nil

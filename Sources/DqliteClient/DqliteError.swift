@@ -1,3 +1,6 @@
+import DqliteProtocol
+import DqliteTransport
+
 /// An error of a connection or a statement.
 ///
 /// ``description`` is safe to log. ``debugDescription`` contains all details, including the SQL and the node's message,
@@ -154,8 +157,20 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     /// The ID of the transaction whose statement failed, or `nil` if the statement was not part of a transaction.
     var transactionID: UInt64? { self.content.transactionID }
 
+    /// The problem with TLS or with permissions that has caused this error or an underlying one, in words.
+    package var securityProblem: String? {
+        if let server, server.extendedResultCode == FailureCode.notAuthorized,
+            server.message.hasPrefix("not authorized: ") || server.message.hasPrefix("the node requires TLS")
+        {
+            return server.message
+        }
+        return (self.underlyingError as? TLSFailure)?.description
+            ?? (self.underlyingError as? DqliteError)?.securityProblem
+    }
+
     /// The code, the result code, the outcome, and the source location, without SQL or data. If a constraint was
-    /// violated, or if a table or a column is missing or cannot be decoded, its name is included.
+    /// violated, or if a table or a column is missing or cannot be decoded, its name is included. So is a problem with
+    /// TLS or with permissions.
     public var description: String {
         var text = "DqliteError(\(self.code)"
         if let server = self.server {
@@ -169,6 +184,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         if let column = (self.underlyingError as? DqliteDecodingError)?.columnName, !column.isEmpty {
             text += ": column \(column)"
         }
+        if let problem = self.securityProblem { text += ": \(problem)" }
         if self.outcome != .notCommitted { text += ", outcome: \(self.outcome)" }
         return text + " at \(self.file):\(self.line))"
     }

@@ -47,7 +47,9 @@ struct BackupCommand: AsyncParsableCommand {
                 return (connection.address, pages.first ?? 0)
             }
             line.work.report("Waiting for the node to copy the database")
-            let download = Download(database: database.name, address: address, file: file) { size in
+            let download = Download(
+                database: database.name, address: address, configuration: try database.cluster.connection(), file: file
+            ) { size in
                 line.work.report("Receiving the database", done: size, of: max(size, pages * 4096))
             }
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -67,21 +69,26 @@ struct BackupCommand: AsyncParsableCommand {
 private final class Download: Sendable {
     private let database: String
     private let address: DqliteAddress
+    private let configuration: DqliteConnectionConfiguration
     private let file: PartialFile
     /// Receives the number of bytes that are saved.
     private let report: @Sendable (Int) -> Void
     /// The time at which the last bytes were saved, or `nil` if none have arrived.
     private let progress = Mutex<ContinuousClock.Instant?>(nil)
 
-    init(database: String, address: DqliteAddress, file: PartialFile, report: @escaping @Sendable (Int) -> Void) {
+    init(
+        database: String, address: DqliteAddress, configuration: DqliteConnectionConfiguration, file: PartialFile,
+        report: @escaping @Sendable (Int) -> Void
+    ) {
         self.database = database
         self.address = address
+        self.configuration = configuration
         self.file = file
         self.report = report
     }
 
     func run() async throws {
-        var configuration = DqliteConnectionConfiguration()
+        var configuration = self.configuration
         configuration.callTimeout = nil
         let logger = Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() }
         var size = 0
@@ -116,7 +123,7 @@ private final class Download: Sendable {
         while ContinuousClock.now - (self.progress.withLock({ $0 }) ?? lastResponse) < timeout {
             try await Task.sleep(for: min(timeout / 4, .seconds(1)))
             if self.progress.withLock({ $0 }) == nil, ContinuousClock.now - start < preparation,
-                case .success = await self.address.askForLeader(in: .protobuf)
+                case .success = await self.address.askForLeader(self.configuration)
             {
                 lastResponse = .now
             }

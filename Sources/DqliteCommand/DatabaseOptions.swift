@@ -31,6 +31,15 @@ struct ClusterOptions: ParsableArguments {
     @Option(help: "Addresses of one or more nodes of the cluster, as HOST:PORT[,HOST:PORT…].")
     var members: [Addresses]
 
+    @OptionGroup(title: "TLS (or DQLITE_TLS_CERTIFICATE and so on)") var tls: SettingFlags<TLSSettings>
+
+    /// Returns the settings for connections to the cluster.
+    func connection() throws -> DqliteConnectionConfiguration {
+        var configuration = DqliteConnectionConfiguration()
+        configuration.tls = try self.tls.configuration()?.knowing(seeds: self.members.flatMap(\.list))
+        return configuration
+    }
+
     /// Opens a session with the leader for the duration of `body`. Only a write creates the database.
     ///
     /// - Throws: ``DatabaseFailure`` instead of `DqliteError`, so that the program prints the node's message.
@@ -40,7 +49,8 @@ struct ClusterOptions: ParsableArguments {
         var logger = Logger(label: "dqlite") { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = .notice
         var configuration = DqliteClientConfiguration(seeds: self.members.flatMap(\.list), database: database)
-        configuration.findsForwardedLeader = true
+        let connection = try self.connection()
+        (configuration.connection, configuration.findsForwardedLeader) = (connection, true)
         do {
             return try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
                 try await client.withConnection { try await body($0) }
@@ -48,7 +58,7 @@ struct ClusterOptions: ParsableArguments {
         } catch let error as DqliteError {
             guard error.code == .noLeader else { throw DatabaseFailure(error: error) }
             let causes = await withTaskGroup(of: String.self) { group in
-                for seed in Set(configuration.seeds) { group.addTask { await seed.diagnosis() } }
+                for seed in Set(configuration.seeds) { group.addTask { await seed.diagnosis(connection) } }
                 return await group.reduce(into: [String]()) { $0.append($1) }
             }
             throw DatabaseFailure(error: error, causes: causes.sorted())
@@ -58,8 +68,8 @@ struct ClusterOptions: ParsableArguments {
 
 extension DqliteAddress {
     /// Asks the node at this address for the leader, on a new connection.
-    func askForLeader(in encoding: DqliteConnectionConfiguration.Encoding) async -> Result<DqliteServer?, DqliteError> {
-        var configuration = DqliteConnectionConfiguration(encoding: encoding)
+    func askForLeader(_ configuration: DqliteConnectionConfiguration) async -> Result<DqliteServer?, DqliteError> {
+        var configuration = configuration
         (configuration.connectTimeout, configuration.callTimeout) = (.seconds(2), .seconds(2))
         let logger = Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() }
         var connection: DqliteConnection?
@@ -75,12 +85,20 @@ extension DqliteAddress {
     }
 
     /// Describes why the node at this address has not led a client to the leader.
-    fileprivate func diagnosis() async -> String {
-        switch await self.askForLeader(in: .protobuf) {
-        case .success(let leader?): return "\(self) says that the leader is \(leader.address)"
+    fileprivate func diagnosis(_ configuration: DqliteConnectionConfiguration) async -> String {
+        switch await self.askForLeader(configuration) {
+        case .success(let leader?):
+            var problem = ""
+            if case .failure(let error) = await leader.address.askForLeader(configuration) {
+                problem = error.securityProblem.map { ": " + $0 } ?? ""
+            }
+            return "\(self) says that the leader is \(leader.address)" + problem
         case .success(nil): return "\(self) knows no leader"
+        case .failure(let error) where error.securityProblem != nil: return "\(self): \(error.securityProblem ?? "")"
         case .failure(let error) where error.code == .connectionClosed:
-            guard case .success = await self.askForLeader(in: .dqlite) else { return "\(self) closes the connection" }
+            var older = configuration
+            older.encoding = .dqlite
+            guard case .success = await self.askForLeader(older) else { return "\(self) closes the connection" }
             return "\(self) is a node of C dqlite, which this command does not support; see \"Move from C dqlite\" in "
                 + "docs/upgrading.md"
         case .failure(let error) where error.code == .connectFailed:

@@ -13,7 +13,8 @@ struct DqliteCommand: AsyncParsableCommand {
             SQLite \(String(cString: sqlite3_libversion()))
             """,
         subcommands: [
-            NodeCommand.self, StatusCommand.self, MemberCommand.self, TransferCommand.self, DatabaseCommand.self,
+            NodeCommand.self, CertificatesCommand.self, StatusCommand.self, MemberCommand.self, TransferCommand.self,
+            DatabaseCommand.self,
             SQLCommand.self, BackupCommand.self, ImportCommand.self, InspectCommand.self,
             VerifyCommand.self, SalvageCommand.self, RecoverCommand.self, UpgradeCommand.self, QueriesCommand.self,
         ])

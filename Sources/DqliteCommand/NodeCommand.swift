@@ -28,7 +28,7 @@ struct NodeCommand: AsyncParsableCommand {
             500ms, 30s, 10min, or 2h. The default memory limits follow the memory limit of the cgroup.
             """)
 
-    @OptionGroup var flags: SettingFlags
+    @OptionGroup var flags: SettingFlags<AllSettings>
     @Flag(help: ArgumentHelp("Has no effect. The node tests SQLite when it starts.", visibility: .hidden))
     var allowUntestedSqlite = false
     private var settings = NodeSettings.program
@@ -83,7 +83,7 @@ struct NodeCommand: AsyncParsableCommand {
         _ = setrlimit(files, &limit)
     }
 
-    private static var environment: [String: String] {
+    static var environment: [String: String] {
         var variables: [String: String] = [:]
         var next = environ
         while let entry = next.pointee {

@@ -1,11 +1,25 @@
 import ArgumentParser
 import DqliteNode
+import DqliteTransport
 
-/// A flag for each entry of `Setting.all`.
+/// The settings that a command has.
+protocol SettingGroup: Sendable {
+    static var settings: [Setting] { get }
+}
+
+enum AllSettings: SettingGroup {
+    static var settings: [Setting] { Setting.all }
+}
+
+enum TLSSettings: SettingGroup {
+    static var settings: [Setting] { Setting.tls }
+}
+
+/// A flag for each setting of a group.
 ///
 /// ArgumentParser finds the options of a type in its mirror, and passes their values to its decoding initializer. This
 /// type provides both for options that are not properties.
-struct SettingFlags: ParsableArguments, CustomReflectable {
+struct SettingFlags<Group: SettingGroup>: ParsableArguments, CustomReflectable {
     /// The values of the flags that the user passed, by the name of their setting.
     private(set) var values: [String: [String]] = [:]
 
@@ -13,7 +27,7 @@ struct SettingFlags: ParsableArguments, CustomReflectable {
 
     var customMirror: Mirror {
         let defaults = NodeSettings.program
-        let children = Setting.all.compactMap { setting -> Mirror.Child? in
+        let children = Group.settings.compactMap { setting -> Mirror.Child? in
             Self.option(for: setting, default: setting.show(defaults)).map { (label: setting.name, value: $0) }
         }
         return Mirror(self, children: children)
@@ -39,7 +53,7 @@ struct SettingFlags: ParsableArguments, CustomReflectable {
 
     init(from decoder: any Decoder) throws {
         let container = try decoder.container(keyedBy: Key.self)
-        for setting in Setting.all {
+        for setting in Group.settings {
             let key = Key(stringValue: setting.name)
             let texts: [String] =
                 switch setting.form {
@@ -59,5 +73,18 @@ struct SettingFlags: ParsableArguments, CustomReflectable {
 
         init(stringValue: String) { self.stringValue = stringValue }
         init?(intValue: Int) { nil }
+    }
+}
+
+extension SettingFlags where Group == TLSSettings {
+    /// Returns the certificates that the flags or the variables name, or `nil` if there are none.
+    func configuration() throws -> DqliteTLSConfiguration? {
+        let variables = NodeCommand.environment.filter { name, _ in Setting.tls.contains { $0.variable == name } }
+        guard let tls = try NodeSettings.program.reading(flags: self.values, variables: variables).node.tls else {
+            return nil
+        }
+        // Report a wrong path at once, and not after a search for the leader.
+        _ = try TLSCredentials.context(for: tls)
+        return tls
     }
 }

@@ -18,6 +18,8 @@ struct VerifyCommand: AsyncParsableCommand {
     @Option(help: "Addresses of one or more nodes of a running cluster, as HOST:PORT[,HOST:PORT…].")
     var members: [Addresses] = []
 
+    @OptionGroup(title: "TLS (or DQLITE_TLS_CERTIFICATE and so on)") var tls: SettingFlags<TLSSettings>
+
     func validate() throws {
         guard (self.dataDir == nil) != self.members.isEmpty else {
             throw ValidationError("give either --data-dir or --members")
@@ -28,7 +30,8 @@ struct VerifyCommand: AsyncParsableCommand {
         if let dataDir { return try self.verify(directory: dataDir) }
         let line = ProgressLine("Waiting for the members to read their files")
         defer { line.end() }
-        let result = try await ClusterVerification(members: self.members.flatMap(\.list).map(\.description))
+        let result = try await ClusterVerification(
+            members: self.members.flatMap(\.list).map(\.description), tls: try self.tls.configuration())
         line.end()
         for problem in result.problems { print(problem) }
         guard result.problems.isEmpty else { throw ExitCode.failure }

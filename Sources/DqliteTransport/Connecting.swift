@@ -30,6 +30,21 @@ package struct Connector: Sendable {
         return connector.connect(to: address, on: eventLoop)
     }
 
+    /// Returns a way to connect that adds TLS to another one.
+    package static func encrypting(
+        _ dial: @escaping Dial, _ tls: DqliteTLSConfiguration, isForPeer: Bool = false,
+        context: @escaping @Sendable () -> TLSContext?
+    ) -> Dial {
+        { address, eventLoop in
+            guard let context = context() else {
+                return eventLoop.makeFailedFuture(TLSFailure("the certificates are not loaded"))
+            }
+            return dial(address, eventLoop).flatMap {
+                context.connect($0, host: DqliteAddress(address)?.host, tls, isForPeer: isForPeer, timeout: .seconds(2))
+            }
+        }
+    }
+
     package func connect(to address: DqliteAddress, on eventLoop: any EventLoop) -> EventLoopFuture<any Channel> {
         if let dial { return self.limited(dial(address.description, eventLoop), on: eventLoop) }
         switch address.base {

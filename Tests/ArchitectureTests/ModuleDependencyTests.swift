@@ -11,7 +11,10 @@ import Testing
         "DqliteMembership": [],
         "DqliteRaft": [],
         "DqliteThreads": [],
-        "DqliteTransport": ["DqliteMembership", "DqliteThreads", "NIOCore", "NIOPosix"],
+        "DqliteTransport": ["DqliteMembership", "DqliteThreads", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS"],
+        "DqliteCertificates": [
+            "Crypto", "DqliteMembership", "DqliteTransport", "Foundation", "FoundationEssentials", "SwiftASN1", "X509",
+        ],
         "DqliteLog": ["DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
         "DqliteEngine": [
             "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire",
@@ -35,7 +38,8 @@ import Testing
             "ServiceLifecycle",
         ],
         "DqliteCommand": [
-            "ArgumentParser", "CSQLite", "DqliteClient", "DqliteNode", "Logging", "NIOCore", "NIOPosix",
+            "ArgumentParser", "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode", "DqliteTransport",
+            "Logging", "NIOCore", "NIOPosix",
             "Foundation", "FoundationEssentials", "QueryGeneration", "ServiceLifecycle", "UnixSignals",
         ],
     ]

@@ -50,13 +50,17 @@ import Testing
     }
 
     /// The system time can jump by hours in both directions, so leases, elections, and timeouts must not depend on it.
-    /// Backups need it, because no other clock tells their age after a restart.
-    @Test func onlyClusterIDsAndBackupNamesContainSystemTime() throws {
+    /// Backups need it, because no other clock tells their age after a restart. Certificates contain dates.
+    @Test func onlyNamesAndCertificatesContainSystemTime() throws {
         let systemTime = /CLOCK_REALTIME|gettimeofday|Date\(\)|Date\.now|timeIntervalSinceNow|\btime\((nil|NULL|0)\)/
         let files = try FileManager.default.subpathsOfDirectory(atPath: Repository.root + "/Sources")
             .filter { $0.hasSuffix(".swift") || $0.hasSuffix(".c") || $0.hasSuffix(".h") }
             .filter { try Repository.text(of: "Sources/" + $0).contains(systemTime) }
-        #expect(files.sorted() == ["DqliteNode/Backups/BackupName.swift", "DqliteNode/Node/Member.swift"])
+        #expect(
+            files.sorted() == [
+                "DqliteCertificates/Authority.swift", "DqliteNode/Backups/BackupName.swift",
+                "DqliteNode/Node/Member.swift", "DqliteTransport/TLS/TLSCertificate.swift",
+            ])
     }
 
     @Test func librariesDoNotPrint() throws {

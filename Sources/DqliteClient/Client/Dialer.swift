@@ -73,6 +73,7 @@ extension DqliteClientConfiguration {
         var configuration = self.connection
         configuration.connectTimeout = self.probeTimeout
         configuration.callTimeout = self.callTimeout
+        configuration.tls = configuration.tls?.knowing(seeds: self.seeds)
         return configuration
     }
 }

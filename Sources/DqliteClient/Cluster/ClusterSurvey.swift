@@ -91,6 +91,10 @@ struct ClusterSurvey: Sendable {
                 report.programVersion, report.failureDomain, report.weight
             )
             if report.diskSize > 0 { (member.freeDiskSpace, member.diskSize) = (report.diskFree, report.diskSize) }
+            if !report.tlsMode.isEmpty {
+                (member.tlsMode, member.certificateExpiry) = (report.tlsMode, report.certificateExpiry)
+            }
+            if !report.securityWarning.isEmpty { member.securityWarning = report.securityWarning }
             if !report.backupError.isEmpty { member.backupError = report.backupError }
             if report.backupAgeMilliseconds > 0 { member.backupAge = .milliseconds(report.backupAgeMilliseconds) }
         }

@@ -15,7 +15,8 @@ extension DqliteCluster {
         do {
             node = try await self.report(of: address)
         } catch {
-            throw Self.refusal("cannot add \(address), because \(Self.reason(for: error)); start the node first")
+            let advice = error.securityProblem == nil && error.server == nil ? "; start the node first" : ""
+            throw Self.refusal("cannot add \(address), because \(Self.reason(for: error))" + advice)
         }
         guard !node.programVersion.isEmpty else {
             throw Self.refusal("cannot add \(address), because it runs an older program; start it with --join instead")

@@ -30,6 +30,7 @@ public struct DqliteCluster: Sendable {
     ) {
         var configuration = configuration
         configuration.encoding = .protobuf
+        configuration.tls = configuration.tls?.knowing(seeds: members)
         (configuration.connectTimeout, configuration.callTimeout) = (Self.timeout, Self.timeout)
         self.addresses = members.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
         self.configuration = configuration
@@ -62,7 +63,9 @@ public struct DqliteCluster: Sendable {
         if Task.isCancelled { throw DqliteError(.cancelled) }
         if let status = survey.status { return status }
         let causes = self.addresses.map { "\n  \($0): \(survey.failures[$0] ?? "it is not in a cluster yet")" }
-        throw DqliteError(.connectFailed, message: "no member of a cluster responds" + causes.joined())
+        let isDenied = survey.failures.values.contains { $0.hasPrefix("not authorized") }
+        let summary = isDenied ? "the cluster does not admit this client" : "no member of a cluster responds"
+        throw DqliteError(.connectFailed, message: summary + causes.joined())
     }
 
     /// Adds the answers from these addresses to a survey, in the order of the addresses.
@@ -124,8 +127,17 @@ public struct DqliteCluster: Sendable {
         }
     }
 
+    /// Runs a closure with a connection to the leader that has opened no database.
+    package func withLeader<Value>(
+        _ body: (DqliteConnection) async throws(DqliteError) -> Value
+    ) async throws(DqliteError) -> Value {
+        guard let address = try await self.statusWithLeader().leaderAddress else { throw DqliteError(.noLeader) }
+        return try await self.withConnection(to: address, body)
+    }
+
     static func reason(for error: DqliteError) -> String {
-        switch error.code {
+        if let cause = error.securityProblem { return cause }
+        return switch error.code {
         case .connectFailed: "it accepts no connection"
         case .connectionClosed: "it closes the connection"
         case .deadlineExceeded: "it does not respond"
@@ -138,7 +150,7 @@ extension DqliteClient {
     /// Shows and changes the members of the cluster, at the addresses that this client knows now.
     public var cluster: DqliteCluster {
         DqliteCluster(
-            members: self.board.members + self.configuration.seeds, configuration: self.configuration.connection,
+            members: self.board.members + self.configuration.seeds, configuration: self.dialer.configuration,
             eventLoopGroup: self.dialer.eventLoopGroup, logger: self.logger)
     }
 }

@@ -45,6 +45,13 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var backupAge: Duration?
         /// A human-readable reason why a scheduled backup has failed since the last complete one.
         public var backupError: String?
+        /// Which connections of the member use TLS: "accept", "use", or "require". `nil` if it has no certificates.
+        public var tlsMode: String?
+        /// When the member's certificate or one of its authorities expires, in seconds since 1970.
+        public var certificateExpiry: UInt64?
+        /// A human-readable warning that a certificate expires soon, or that the member cannot use a changed file with
+        /// certificates or permissions.
+        public var securityWarning: String?
         public var failureDomain: UInt64?
         public var weight: UInt64?
 

@@ -113,9 +113,18 @@ extension ConnectionLink {
         eventLoopGroup: any EventLoopGroup, logger: Logger, telemetry: Telemetry? = Telemetry()
     ) async throws(DqliteError) -> ConnectionLink {
         if let problem = configuration.problem { throw DqliteError(.invalidConfiguration, message: problem) }
-        let connector = Connector(timeout: TimeAmount(clamping: configuration.connectTimeout), dial: configuration.dial)
-        let connected = connector.connect(to: address, on: eventLoopGroup.next())
-        let future = connected.flatMap { channel in
+        let timeout = TimeAmount(clamping: configuration.connectTimeout)
+        let context: TLSContext?
+        do { context = try configuration.tls.map(TLSCredentials.context) } catch {
+            throw DqliteError(.invalidConfiguration, message: "\(error)", underlyingError: error)
+        }
+        let connected = Connector(timeout: timeout, dial: configuration.dial).connect(
+            to: address, on: eventLoopGroup.next())
+        var secured = connected
+        if let context, let tls = configuration.tls {
+            secured = connected.flatMap { context.connect($0, host: address.host, tls, timeout: timeout) }
+        }
+        let future = secured.flatMap { channel in
             let attach: @Sendable () throws -> ConnectionLink = {
                 guard channel.isActive else { throw ChannelError.ioOnClosedChannel }
                 try channel.syncOptions?.setOption(.autoRead, value: false)

@@ -1,3 +1,4 @@
+public import DqliteMembership
 public import NIOCore
 
 /// The configuration of a connection.
@@ -41,7 +42,11 @@ public struct DqliteConnectionConfiguration: Hashable, Sendable {
     public var maximumQueuedRequests = 1024
     /// The time limit for the response to a canceled request. If the node exceeds it, the client closes the connection.
     public var interruptTimeout: Duration = .seconds(10)
-    /// Connects to a node, for example through TLS or a tunnel. The default, `nil`, uses a plain socket.
+    /// The certificates with which the client encrypts its connections, and verifies the nodes. If this is set, the
+    /// client never uses plain text.
+    public var tls: DqliteTLSConfiguration?
+    /// Connects to a node, for example through a tunnel. The default, `nil`, uses a socket. With ``tls``, the client
+    /// encrypts the connection that this returns.
     ///
     /// The closure receives the address of the node, and an event loop for the connection. It returns an active channel
     /// that reads and writes values of the type `ByteBuffer`.

@@ -15,7 +15,9 @@ extension ClusterOptions {
     func withCluster<Value>(_ body: (DqliteCluster) async throws -> Value) async throws -> Value {
         let logger = Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() }
         do {
-            return try await body(DqliteCluster(members: self.members.flatMap(\.list), logger: logger))
+            return try await body(
+                DqliteCluster(
+                    members: self.members.flatMap(\.list), configuration: try self.connection(), logger: logger))
         } catch let error as DqliteError {
             let message = error.server?.message ?? error.message ?? "\(error.code)"
             throw Refusal(message.split(separator: "\n").map { Terminal.safe(String($0)) }.joined(separator: "\n"))

@@ -23,6 +23,8 @@ struct DatabaseCommand: ParsableCommand {
             abstract: "Delete a database on all nodes.",
             discussion: "On a terminal, asks for confirmation. Clients that use the database find it empty afterwards.")
 
+        private static let patience = DqliteCallOptions(timeout: .seconds(10))
+
         @OptionGroup var cluster: ClusterOptions
         @Flag(help: "Do not ask for confirmation.") var yes = false
         @Argument(help: "The name of the database.") var name: String
@@ -31,22 +33,37 @@ struct DatabaseCommand: ParsableCommand {
             let shown = Terminal.safe(self.name)
             let names = try await self.cluster.databaseNames()
             guard names.contains(where: self.name.hasSameBytes) else {
-                throw Refusal("the database \(shown) does not exist; see \"dqlite database list\"")
+                throw Refusal(
+                    "the database \(shown) does not exist; see \"dqlite database list\""
+                        + (try self.cluster.connection().tls == nil
+                            ? "" : ", which shows only those that this client may read"))
             }
             if !self.yes, Keyboard.isPresent {
                 try show("Delete all data of \(shown) on all nodes? [y/N] ")
                 guard ["y", "yes"].contains(readLine()?.lowercased()) else { throw Refusal("nothing was deleted") }
             }
-            try await self.cluster.withConnection { try await $0.deleteDatabase(self.name) }
+            try await self.cluster.withLeader { leader throws(DqliteError) in
+                try await leader.deleteDatabase(self.name, options: Self.patience)
+            }
             try show("The database \(shown) is deleted.\n")
         }
     }
 }
 
 extension ClusterOptions {
-    /// Throws an error if the addresses belong to several clusters, of which a client would choose any.
+    /// Opens no database, for which the client may lack the permission. Throws an error if the addresses belong to
+    /// several clusters, of which a client would choose any.
+    fileprivate func withLeader<Value>(_ body: (DqliteConnection) async throws(DqliteError) -> Value) async throws
+        -> Value
+    {
+        try await self.withCluster { cluster in
+            do throws(DqliteError) { return try await cluster.withLeader(body) } catch {
+                throw error.outcome == .unknown ? DatabaseFailure(error: error) : error
+            }
+        }
+    }
+
     fileprivate func databaseNames() async throws -> [String] {
-        _ = try await self.withCluster { try await $0.statusWithLeader() }
-        return try await self.withConnection { try await $0.databaseNames() }
+        try await self.withLeader { leader throws(DqliteError) in try await leader.databaseNames() }
     }
 }

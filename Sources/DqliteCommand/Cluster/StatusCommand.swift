@@ -73,6 +73,10 @@ extension DqliteClusterStatus {
         var lines: [String] = []
         for member in self.members {
             if let problem = member.problem { lines.append("\(member.address) is \(member.health): \(problem).") }
+            if let warning = member.securityWarning { lines.append("\(member.address) warns: \(warning).") }
+            if let mode = member.tlsMode, mode != "require" {
+                lines.append("\(member.address) still accepts plain text (--tls-mode \(mode)).")
+            }
             if let error = member.backupError {
                 lines.append("\(member.address) has failed to save a backup: \(error).")
             }

@@ -25,6 +25,9 @@ struct StatusJSON: Encodable {
         let diskSizeBytes: UInt64?
         let backupAgeSeconds: Double?
         let backupError: String?
+        let tlsMode: String?
+        let certificateExpiry: UInt64?
+        let securityWarning: String?
         let failureDomain: UInt64?
         let weight: UInt64?
     }
@@ -55,7 +58,8 @@ struct StatusJSON: Encodable {
                 lastContactSeconds: member.lastContact.map { $0 / .seconds(1) }, version: member.version,
                 diskFreeBytes: member.freeDiskSpace, diskSizeBytes: member.diskSize,
                 backupAgeSeconds: member.backupAge.map { $0 / .seconds(1) }, backupError: member.backupError,
-                failureDomain: member.failureDomain,
+                tlsMode: member.tlsMode, certificateExpiry: member.certificateExpiry,
+                securityWarning: member.securityWarning, failureDomain: member.failureDomain,
                 weight: member.weight)
         }
         self.databases = status.databases.map { Database(name: $0.name, fileBytes: $0.fileSize) }

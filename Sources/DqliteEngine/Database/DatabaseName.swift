@@ -137,6 +137,11 @@ struct DatabaseName: Sendable {
 }
 
 extension Engine {
+    /// Returns the name of the file that a name from a client stands for, or `nil` if the name is invalid.
+    package static func fileName(of name: String) -> String? {
+        name.utf8.starts(with: "file:".utf8) ? try? DatabaseName(name).file : name
+    }
+
     /// Checks that `name` can be the name of a database file.
     ///
     /// - Throws: SQLITE_CANTOPEN (14) with the reason.

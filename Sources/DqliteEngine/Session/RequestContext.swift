@@ -18,6 +18,8 @@ package struct RequestContext: Hashable, Sendable {
     /// If set, the request runs nothing, and returns the response of ``write``, which was sent after this entry was
     /// committed.
     package var resolvesAfter: LogIndex?
+    /// The message with which statements that write must fail, or `nil` if the client may write.
+    package var writeDenial: String?
 
     package init() {}
 

@@ -114,6 +114,11 @@ extension StatementRunner {
         let execution = self.running
         let statement = self.current.statement
         execution.wasInTransaction = self.isInTransaction
+        // A client can lose its right while its transaction is open.
+        let commits = self.holdsWriteLock && statement.traits.contains(.mayCommit)
+        if let denial = execution.context.writeDenial, commits || statement.traits.contains(.writes) {
+            throw EngineError(code: FailureCode.notAuthorized, message: denial)
+        }
         guard statement.traits.contains(.writes) else { return nil }
         if self.mode == .readOnly {
             throw EngineError(

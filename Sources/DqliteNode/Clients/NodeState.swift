@@ -27,6 +27,9 @@ final class NodeState: Sendable {
     /// The receiver of streams from other nodes, or `nil` if this node rejects them.
     let peers: (any PeerReceiver)?
     let administration: Administration
+    /// The certificates and permissions, or `nil` if the node has none.
+    let security: NodeSecurity?
+    let denials: RejectionLog
     let limits: DqliteNodeConfiguration.Limits
     let timeouts: DqliteNodeConfiguration.Timeouts
     let storage: any Storage
@@ -39,7 +42,8 @@ final class NodeState: Sendable {
     init(
         id: UInt64, address: String, failureDomain: UInt64, limits: DqliteNodeConfiguration.Limits,
         timeouts: DqliteNodeConfiguration.Timeouts, storage: any Storage, cluster: any Cluster,
-        peers: (any PeerReceiver)? = nil, administration: Administration? = nil, metrics: NodeMetrics, logger: Logger
+        peers: (any PeerReceiver)? = nil, administration: Administration? = nil, security: NodeSecurity? = nil,
+        metrics: NodeMetrics, logger: Logger
     ) {
         self.id = id
         self.address = address
@@ -47,6 +51,8 @@ final class NodeState: Sendable {
         self.cluster = cluster
         self.peers = peers
         self.administration = administration ?? Administration { cluster.change($0, completion: $1) }
+        self.security = security
+        self.denials = RejectionLog(logger: logger)
         self.limits = limits
         self.dumps = DumpPermits(count: limits.dumps)
         self.requestMemory = RequestMemory(limit: limits.requestBytes)

@@ -14,8 +14,9 @@ enum ShutdownEvent: Sendable {
 /// The open connections of a node, and their limits.
 ///
 /// Clients and other nodes have separate limits, because the cluster must be able to elect a leader no matter how many
-/// clients are connected. The node learns the purpose of a connection from its first 8 bytes. If too many connections
-/// have not sent these bytes yet, the node closes the oldest of them.
+/// clients are connected. The node learns the purpose of a connection from its first 8 bytes, which follow the
+/// handshake of TLS, and from the greeting of a node. If too many connections have not come so far, the node closes the
+/// oldest of them.
 package final class Connections: Sendable {
     enum Purpose { case client, peer }
 
@@ -73,10 +74,15 @@ package final class Connections: Sendable {
     }
 
     private func reject(_ channel: any Channel, _ reason: RejectionLog.Reason, limit: Int) {
-        self.metrics.rejected.increment()
+        self.log(reason, channel, ["dqlite.limit": "\(limit)"])
+    }
+
+    /// Reports a connection that the node closes, or that an operator should know about.
+    func log(_ reason: RejectionLog.Reason, _ channel: any Channel, _ metadata: Logger.Metadata) {
+        if reason != .expiring { self.metrics.rejected.increment() }
         self.rejections.log(
             reason, now: channel.eventLoop.now,
-            metadata: ["client.address": "\(channel.remoteAddress?.description ?? "")", "dqlite.limit": "\(limit)"])
+            metadata: metadata.merging(["client.address": "\(channel.remoteAddress?.description ?? "")"]) { $1 })
     }
 
     /// Adds a connection, and removes it when it closes.

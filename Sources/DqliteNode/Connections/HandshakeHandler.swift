@@ -1,60 +1,48 @@
 import DqliteEngine
 import DqliteFraming
 import DqliteProtocol
+import DqliteTransport
 import Logging
 import NIOCore
-import NIOPosix
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
-
-/// Reads the first 8 bytes of a connection, which select its protocol, and adds the handler for it.
+/// Reads the first 8 bytes of a connection, which select its protocol, and adds the handler for it. With TLS, these
+/// are the first bytes after its handshake.
 final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
-    /// Returns the handler for a protocol, or `nil` if the node does not support it.
-    typealias MakeHandler = (_ word: UInt64) -> (any ChannelHandler)?
+    /// An event with the address that another node has announced before its handshake.
+    struct AnnouncedPeer { var address: String }
 
-    /// How long the node waits for the first bytes.
+    /// How long the node waits for the first bytes, and then for the greeting of another node.
     private let limit: Duration
     private let connections: Connections
-    /// The receiver of messages from other nodes if their connections continue on ``PeerEventLoop``. Otherwise, `nil`.
-    private let movedPeers: (any PeerReceiver)?
+    /// The node, or `nil` if only other nodes may use the connection.
+    private let node: NodeState?
+    private let peers: (any PeerReceiver)?
+    private let requiresTLS: Bool
+    private let movePeer: TLSDetector.MovePeer
     private let logger: Logger
-    private let makeHandler: MakeHandler
     private var received = ByteBuffer()
     private var timeout: Scheduled<Void>?
+    /// The other side's certificate, or `nil` if the connection is not encrypted.
+    private var certificate: TLSCertificate?
+    private var announcedPeer: String?
 
     init(
-        limit: Duration, connections: Connections, movedPeers: (any PeerReceiver)? = nil, logger: Logger,
-        makeHandler: @escaping MakeHandler
+        limit: Duration, connections: Connections, node: NodeState? = nil, peers: (any PeerReceiver)?,
+        requiresTLS: Bool = false, movePeer: @escaping TLSDetector.MovePeer = { _, _ in false }, logger: Logger
     ) {
-        self.limit = limit
-        self.connections = connections
-        self.movedPeers = movedPeers
-        self.logger = logger
-        self.makeHandler = makeHandler
+        (self.limit, self.connections, self.node, self.peers) = (limit, connections, node, peers)
+        (self.requiresTLS, self.movePeer, self.logger) = (requiresTLS, movePeer, logger)
     }
 
-    /// - Parameter movesPeers: Whether connections from other nodes continue on ``PeerEventLoop``.
-    convenience init(node: NodeState, connections: Connections, movesPeers: Bool = false, logger: Logger) {
-        let limit = node.timeouts.handshake
+    convenience init(
+        node: NodeState, connections: Connections, servesClients: Bool = true,
+        movePeer: @escaping TLSDetector.MovePeer = { _, _ in false }, logger: Logger
+    ) {
         self.init(
-            limit: limit, connections: connections, movedPeers: movesPeers ? node.peers : nil, logger: logger
-        ) { word in
-            switch word {
-            case Preface.raft: node.peers.map { PeerHandler(receiver: $0, timeout: limit, logger: logger) }
-            case Preface.dqlite: DqliteConnectionHandler(node: node, isLegacy: false, logger: logger)
-            case Preface.dqliteLegacy: DqliteConnectionHandler(node: node, isLegacy: true, logger: logger)
-            case Preface.protobuf: ProtobufConnectionHandler(node: node, logger: logger)
-            default: nil
-            }
-        }
+            limit: node.timeouts.handshake, connections: connections, node: servesClients ? node : nil,
+            peers: node.peers, requiresTLS: node.security?.mode == .require, movePeer: movePeer, logger: logger)
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -66,77 +54,109 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) {
-        self.timeout?.cancel()
-        self.timeout = nil
-    }
+    func handlerRemoved(context: ChannelHandlerContext) { self.timeout.take()?.cancel() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard self.timeout != nil else { return }
         self.received.writeImmutableBuffer(self.unwrapInboundIn(data))
+        let whole = self.received
         guard let word = self.received.readInteger(endianness: .little, as: UInt64.self) else { return }
-        self.timeout?.cancel()
-        self.timeout = nil
-        if word == Preface.raft, let peers = self.movedPeers, self.movePeer(context, to: peers) { return }
-        guard self.connections.identify(context.channel, as: word == Preface.raft ? .peer : .client) else {
+        self.timeout.take()?.cancel()
+        if self.certificate == nil, self.requiresTLS || ClientHello.begins(with: UInt8(truncatingIfNeeded: word)) {
+            return self.rejectMismatch(word, whole, context: context)
+        }
+        if word == TLSFailure.wrongNameNotice, self.certificate != nil {
+            let expected = String(decoding: self.received.readableBytesView.prefix(300), as: UTF8.self)
+            self.report(
+                "wrong name: the client expects \(expected.debugDescription) in this node's certificate", context)
+            return context.close(promise: nil)
+        }
+        if word == Preface.raft, let peers = self.peers {
+            if self.certificate == nil, self.movePeer(context, whole) { return }
+            return context.replace(self, with: self.handler(for: peers), received: self.received)
+        }
+        guard self.connections.identify(context.channel, as: .client) else {
             // Only this encoding has a response that belongs to no request.
             guard word == Preface.protobuf else { return context.close(promise: nil) }
-            var failure = ByteBuffer()
-            failure.writeEnvelope(Response(body: EngineError.tooManyConnections.response))
-            context.write(NIOAny(failure), promise: nil)
-            return context.closeAfterWrites()
+            return self.close(context) { $0.writeEnvelope(Response(body: EngineError.tooManyConnections.response)) }
         }
-        guard let handler = self.makeHandler(word) else {
+        guard let handler = self.node.flatMap({ self.handler(for: word, $0) }) else {
             self.logger.debug("Connection closed: unknown protocol", metadata: ["word": "\(word)"])
             return context.close(promise: nil)
         }
-        if word == Preface.raft { PeerEventLoop.share(context.channel) }
+        if let certificate, !certificate.isNode, certificate.expiresSoon {
+            self.connections.log(
+                .expiring, context.channel, ["reason": "the certificate \(certificate.label) \(certificate.expiry)"])
+        }
         context.replace(self, with: handler, received: self.received)
     }
 
-    /// Continues a connection from another node on ``PeerEventLoop``. A channel cannot change its event loop, so a new
-    /// channel uses a duplicate of the socket's descriptor.
-    ///
-    /// - Returns: `false` if the connection has no socket or the node has no free descriptor.
-    private func movePeer(_ context: ChannelHandlerContext, to peers: any PeerReceiver) -> Bool {
-        let duplicate = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-            of: NIOBSDSocket.Handle.self
-        ) { fcntl($0, F_DUPFD_CLOEXEC, 0) }
-        guard let duplicate, duplicate >= 0 else { return false }
-        let (connections, logger, received) = (self.connections, self.logger, self.received)
-        let timeout = self.limit
-        ClientBootstrap(group: PeerEventLoop.group)
-            .channelOption(.autoRead, value: false)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    guard connections.add(channel), connections.identify(channel, as: .peer) else {
-                        throw ChannelError.ioOnClosedChannel
-                    }
-                    try channel.pipeline.syncOperations.addHandler(
-                        PeerHandler(receiver: peers, timeout: timeout, logger: logger))
-                }
+    /// Until its greeting has succeeded, the connection counts as silent, so it cannot use up the limit for nodes.
+    private func handler(for peers: any PeerReceiver) -> PeerHandler {
+        PeerHandler(
+            receiver: peers, timeout: self.limit, isCertified: self.certificate?.isNode == true, logger: self.logger
+        ) { [connections] channel in
+            guard connections.identify(channel, as: .peer) else { return false }
+            if !PeerEventLoop.runs(channel) { PeerEventLoop.share(channel) }
+            return true
+        }
+    }
+
+    private func handler(for word: UInt64, _ node: NodeState) -> (any ChannelHandler)? {
+        let isLimited = node.security?.hasPermissions == true && self.certificate?.isNode != true
+        let client = isLimited ? self.certificate?.name ?? "" : nil
+        return switch word {
+        case Preface.dqlite, Preface.dqliteLegacy:
+            DqliteConnectionHandler(node: node, client: client, isLegacy: word != Preface.dqlite, logger: self.logger)
+        case Preface.protobuf: ProtobufConnectionHandler(node: node, client: client, logger: self.logger)
+        default: nil
+        }
+    }
+
+    /// Tells the other side, in its own protocol, that only one of the two uses TLS.
+    private func rejectMismatch(_ word: UInt64, _ bytes: ByteBuffer, context: ChannelHandlerContext) {
+        guard self.requiresTLS else {
+            self.announcedPeer = ClientHello.peer(in: bytes)
+            self.report("the other side uses TLS, but this node has no certificates (--tls-certificate)", context)
+            return self.close(context) { $0.writeString("This node does not use TLS.\n") }
+        }
+        self.report("the other side does not use TLS, which this node requires", context)
+        let failure = EngineError.rejected(FailureCode.notAuthorized, TLSFailure.required.description).response
+        self.close(context) { reply in
+            switch word {
+            case Preface.protobuf: reply.writeEnvelope(Response(body: failure))
+            case Preface.dqlite, Preface.dqliteLegacy: _ = reply.writeDqliteResponse(failure)
+            case Preface.raft: reply.writeBytes(GreetingHandler.tlsAlert)
+            default: break
             }
-            .withConnectedSocket(duplicate)
-            .whenComplete { result in
-                switch result {
-                case .success(let channel):
-                    // Nothing was read on the new channel yet, so these bytes are the first.
-                    if received.readableBytes > 0 { channel.pipeline.fireChannelRead(received) }
-                    channel.setOption(.autoRead, value: true).whenSuccess { channel.read() }
-                case .failure(let error): connections.setupFailed(error, on: PeerEventLoop.group.next())
-                }
-            }
-        // The connection stays open, because the new channel has its own descriptor. This channel reads nothing more.
-        context.close(promise: nil)
-        return true
+        }
+    }
+
+    private func close(_ context: ChannelHandlerContext, after write: (inout ByteBuffer) -> Void) {
+        var reply = ByteBuffer()
+        write(&reply)
+        context.write(NIOAny(reply), promise: nil)
+        context.closeAfterWrites()
+    }
+
+    private func report(_ cause: String, _ context: ChannelHandlerContext) {
+        var metadata: Logger.Metadata = ["error": "\(cause)"]
+        metadata["peer.address"] = self.announcedPeer.map { "\($0.debugDescription)" }
+        self.connections.log(.tls(cause), context.channel, metadata)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        self.logger.debug("Connection failed", metadata: ["error": "\(error)"])
+        if let failure = error as? TLSFailure, !failure.isInconclusive {
+            self.report(failure.description, context)
+        } else {
+            self.logger.debug("Connection failed", metadata: ["error": "\(error)"])
+        }
         context.close(promise: nil)
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if let certificate = event as? TLSCertificate { self.certificate = certificate }
+        if let peer = event as? AnnouncedPeer { self.announcedPeer = peer.address }
         if event is ShutdownEvent { context.close(promise: nil) }
         context.fireUserInboundEventTriggered(event)
     }

@@ -107,9 +107,59 @@ final class Listener: Sendable {
         logger[metadataKey: "dqlite.connection"] = "\(self.nextConnection.add(1, ordering: .relaxed).oldValue)"
         logger.debug("Connection accepted", metadata: ["client.address": "\(channel.remoteAddress?.description ?? "")"])
         try self.configuration.acceptedChannelInitializer?(channel)
-        // Handlers in front of the node's own, such as those for TLS, cannot move to another event loop.
+        // The program's own handlers cannot move to another event loop.
         let canMove = self.configuration.acceptedChannelInitializer == nil
+        try Self.addHandlers(to: channel, node, self.connections, logger, servesClients: true) {
+            [connections, logger] context, received in
+            canMove && Self.movePeer(context, received, node, connections, logger)
+        }
+    }
+
+    private static func addHandlers(
+        to channel: any Channel, _ node: NodeState, _ connections: Connections, _ logger: Logger, servesClients: Bool,
+        movePeer: @escaping TLSDetector.MovePeer
+    ) throws {
+        if let tls = node.security?.credentials.current {
+            try channel.pipeline.syncOperations.addHandler(TLSDetector(tls, movePeer: movePeer))
+        }
         try channel.pipeline.syncOperations.addHandler(
-            HandshakeHandler(node: node, connections: self.connections, movesPeers: canMove, logger: logger))
+            HandshakeHandler(
+                node: node, connections: connections, servesClients: servesClients, movePeer: movePeer, logger: logger))
+    }
+
+    /// Continues a connection from another node on ``PeerEventLoop``. A channel cannot change its event loop, so a new
+    /// channel uses a duplicate of the socket's descriptor.
+    ///
+    /// - Parameter received: All bytes that have arrived.
+    /// - Returns: `false` if the connection has no socket or the node has no free descriptor.
+    private static func movePeer(
+        _ context: ChannelHandlerContext, _ received: ByteBuffer, _ node: NodeState, _ connections: Connections,
+        _ logger: Logger
+    ) -> Bool {
+        let duplicate = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(
+            of: NIOBSDSocket.Handle.self
+        ) { fcntl($0, F_DUPFD_CLOEXEC, 0) }
+        guard let duplicate, duplicate >= 0 else { return false }
+        // The connection stays open, because it has another descriptor. This channel reads nothing more.
+        context.close(promise: nil)
+        ClientBootstrap(group: PeerEventLoop.group)
+            .channelOption(.autoRead, value: false)
+            .channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    guard connections.add(channel) else { throw ChannelError.ioOnClosedChannel }
+                    try self.addHandlers(to: channel, node, connections, logger, servesClients: false) { _, _ in false }
+                }
+            }
+            .withConnectedSocket(duplicate)
+            .whenComplete { result in
+                switch result {
+                case .success(let channel):
+                    // Nothing was read on the new channel yet, so these bytes are the first.
+                    channel.pipeline.fireChannelRead(received)
+                    channel.setOption(.autoRead, value: true).whenSuccess { channel.read() }
+                case .failure(let error): connections.setupFailed(error, on: PeerEventLoop.group.next())
+                }
+            }
+        return true
     }
 }

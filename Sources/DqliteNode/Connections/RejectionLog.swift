@@ -2,7 +2,7 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// Logs why the node closes connections before it serves them. Each reason appears at most once in ``interval``, so
+/// Logs why the node rejects connections and requests. Each reason appears at most once in ``interval``, so
 /// that clients cannot flood the log.
 final class RejectionLog: Sendable {
     enum Reason: Hashable {
@@ -12,9 +12,17 @@ final class RejectionLog: Sendable {
         case tooManyPeers
         /// Too many connections have not sent their first bytes yet.
         case tooManySilent
+        /// The handshake has failed with this cause, or only one side uses TLS.
+        case tls(String)
+        /// The permissions do not allow a request.
+        case denied
+        /// The certificate of a client expires soon.
+        case expiring
     }
 
     static let interval = TimeAmount.seconds(10)
+    /// The maximum number of reasons in one interval. Causes contain names from certificates, so they are not limited.
+    private static let maximumReasons = 16
 
     private let logger: Logger
     /// When each reason was last logged, and how often it has occurred since then.
@@ -27,6 +35,10 @@ final class RejectionLog: Sendable {
             if let last = history[reason], now < last.logged + Self.interval {
                 history[reason]?.omitted += 1
                 return nil
+            }
+            if case .tls = reason, history.count >= Self.maximumReasons {
+                history = history.filter { now < $0.value.logged + Self.interval }
+                if history.count >= Self.maximumReasons { return nil }
             }
             return (history.updateValue((now, 0), forKey: reason)?.omitted ?? 0) + 1
         }
@@ -42,6 +54,9 @@ final class RejectionLog: Sendable {
                 "Rejected another node, because the limit for connections from nodes is reached", metadata: metadata)
         case .tooManySilent:
             self.logger.warning("Closed a connection, because too many have sent nothing yet", metadata: metadata)
+        case .tls: self.logger.warning("Closed a connection, because TLS has failed", metadata: metadata)
+        case .denied: self.logger.warning("Denied a request", metadata: metadata)
+        case .expiring: self.logger.warning("The certificate of a client expires soon; renew it", metadata: metadata)
         }
     }
 }

@@ -49,6 +49,7 @@ public final class DqliteNode: Service {
         var fitting = configuration
         fitting.limits = configuration.limits.fitting(descriptors: DqliteNodeConfiguration.Limits.descriptors)
         self.hasLowerLimits = fitting.limits != configuration.limits
+        fitting.security = NodeSecurity(fitting)
         self.configuration = fitting
         self.logger = logger
     }
@@ -84,6 +85,9 @@ public final class DqliteNode: Service {
 
     private func serve() async throws {
         try self.configuration.validate()
+        if let security = self.configuration.security {
+            try await Self.blocking { try security.load(self.configuration) }
+        }
         self.logMemoryLimits()
         if self.hasLowerLimits {
             self.logger.warning(
@@ -159,8 +163,10 @@ public final class DqliteNode: Service {
             let (bound, advertised) = try self.addresses(of: channel)
             var node = Greeter.Node(
                 id: id, address: advertised, directory: DirectoryID(rawValue: 0),
-                needsSecret: !socketAddress.isLoopback, listChecksum: founders?.checksum ?? 0)
-            node.secret = self.configuration.clusterSecret
+                needsSecret: !socketAddress.isLoopback && !self.configuration.requiresTLS,
+                listChecksum: founders?.checksum ?? 0)
+            (node.secret, node.requiresTLS) = (self.configuration.clusterSecret, self.configuration.requiresTLS)
+            node.secret?.previous = self.configuration.previousSecret
             let member = try await self.startMember(node, in: directory, forms: founders != nil, ending: ending)
             place = Place(address: channel.localAddress ?? socketAddress, id: id)
             self.member.withLock { $0 = member }
@@ -173,7 +179,7 @@ public final class DqliteNode: Service {
                     raiseVersion: { member.raiseVersion(completion: $0) },
                     reportCopy: { member.reportCopy($0, completion: $1) },
                     reportStatus: { [weak self] in await self?.report() }),
-                metrics: metrics, logger: self.logger)
+                security: self.configuration.security, metrics: metrics, logger: self.logger)
             clients.weight = self.configuration.weight
             self.clients.withLock { $0 = clients }
             listener.serve(clients, on: channel)
@@ -232,6 +238,7 @@ public final class DqliteNode: Service {
             }
             group.addTask { try? await member.keepAddresses(seeds: seeds) }
             group.addTask { try? await member.shortenPromise() }
+            group.addTask { try? await self.configuration.security?.watch(logger: self.logger) }
             group.addTask { try? await member.watchMembers(listedIn: founders) }
             group.addTask { try? await self.publishFigures() }
             group.addTask { try? await member.raiseVersionWhenDue() }
@@ -342,15 +349,16 @@ public final class DqliteNode: Service {
                 throw DqliteNodeError(.address, "cannot resolve \(host)")
             }
         }
-        guard resolved.isLoopback else {
+        guard resolved.isLoopback || self.configuration.requiresTLS else {
             let shown =
                 self.configuration.listeningSocket == nil
                 ? address : .hostname(resolved.ipAddress ?? host, port: resolved.port ?? port)
             guard self.configuration.allowsInsecureAddress else {
                 throw DqliteNodeError(
                     .address,
-                    "\(shown) can be reached from other machines, but TLS is not supported yet; "
-                        + "use a loopback address, or set \(self.configuration.name(of: .insecure))")
+                    "\(shown) can be reached from other machines, but the node would accept plain text; require TLS "
+                        + "(see docs/security.md), use a loopback address, or set "
+                        + self.configuration.name(of: .insecure))
             }
             self.logger.warning(
                 "Listening without TLS; everyone who can reach the port has full access",

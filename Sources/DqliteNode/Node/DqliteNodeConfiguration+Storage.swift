@@ -1,7 +1,6 @@
 import DqliteEngine
 import DqliteLog
 import DqliteRaft
-import DqliteTransport
 import NIOCore
 import NIOPosix
 
@@ -102,17 +101,6 @@ extension DqliteNodeConfiguration {
 
     /// The address under which the other members know this node.
     var ownAddress: String { (self.advertisedAddress ?? self.address).description }
-
-    var dialing: Dial {
-        guard let dial = self.dial else { return Connector.dialPeer }
-        return { address, eventLoop in
-            dial(address, eventLoop).hop(to: eventLoop).flatMapThrowing { channel in
-                if channel.eventLoop === eventLoop { return channel }
-                channel.close(promise: nil)
-                throw DqliteNodeError(.invalidConfiguration, "dial must use the event loop that it receives")
-            }
-        }
-    }
 
     var eventLoops: any EventLoopGroup { self.eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton }
 }

@@ -27,11 +27,28 @@ extension DqliteNodeConfiguration {
             guard let violation = setting.violation(settings) else { continue }
             throw Self.error("\(self.name(of: setting)) is \(setting.show(settings) ?? ""), but must be \(violation)")
         }
-        if let secret = self.secret, secret.count < ClusterSecret.minimumSize {
-            throw Self.error(
-                "\(self.name(of: .secret)) has \(secret.count) bytes, but needs at least \(ClusterSecret.minimumSize)")
-        }
+        try self.validateSecurity()
         try self.validateStart()
+    }
+
+    private func validateSecurity() throws(DqliteNodeError) {
+        for (setting, secret) in [(Setting.secret, self.secret), (.previousSecret, self.previousSecret)] {
+            guard let secret, secret.count < ClusterSecret.minimumSize else { continue }
+            throw Self.error(
+                "\(self.name(of: setting)) has \(secret.count) bytes, but needs at least \(ClusterSecret.minimumSize)")
+        }
+        if self.previousSecret != nil, self.secret == nil {
+            throw Self.error("\(self.name(of: .previousSecret)) needs \(self.name(of: .secret))")
+        }
+        if self.tls == nil, self.tlsMode != .require || self.permissionsFile != nil {
+            let setting: Setting = self.permissionsFile == nil ? .tlsMode : .permissions
+            throw Self.error("\(self.name(of: setting)) needs certificates; set \(self.name(of: .tlsCertificate))")
+        }
+        if self.permissionsFile != nil, !self.requiresTLS {
+            throw Self.error(
+                "clients without TLS have no names, so \(self.name(of: .permissions)) needs the mode require; remove "
+                    + self.name(of: .tlsMode))
+        }
     }
 
     private func validateStart() throws(DqliteNodeError) {

@@ -13,7 +13,7 @@ public struct DqliteNodeConfiguration: Sendable {
     /// How the node becomes a member of a cluster. Ignored if its data directory already belongs to a cluster.
     public var start = Start.automatic
     /// The address on which the node listens. Port 0 selects a free port. If other machines can reach the address, also
-    /// set ``allowsInsecureAddress``.
+    /// set ``tls``.
     public var address: DqliteAddress
     /// The descriptor of a TCP socket that is already bound, such as one from systemd. The default, `nil`, makes the
     /// node bind its own.
@@ -30,18 +30,30 @@ public struct DqliteNodeConfiguration: Sendable {
     /// Whether ``dataDirectory`` or its machine was restored from an old copy. If so, the node does not vote until a
     /// leader has brought it up to date. Set this for one start, and only on a minority of the voters.
     public var isRestored = false
-    /// Allows the node to listen without TLS on an address that other machines can reach. Everyone who can reach the
-    /// port has full access, so the node logs a warning.
+    /// The certificates with which the node encrypts all connections, and verifies clients and other nodes. The node
+    /// notices changes of the files within a second. See `docs/security.md`.
+    public var tls: DqliteTLSConfiguration?
+    /// Which connections use ``tls``.
+    public var tlsMode = TLSMode.require
+    /// The path of a list that says what each client may do. Without it, every client of the authority may do
+    /// everything. The node notices changes of the file within two seconds. It needs ``tls``.
+    public var permissionsFile: String?
+    /// Allows the node to accept connections without TLS on an address that other machines can reach. Everyone who can
+    /// reach the port has full access, so the node logs a warning.
     public var allowsInsecureAddress = false
     /// The secret with which the nodes of a cluster authenticate each other. It consists of at least 16 random bytes
-    /// and must be the same on all nodes. It is never sent. Nodes that listen on a loopback address do not need a
-    /// secret.
+    /// and must be the same on all nodes. It is never sent, and neither authenticates clients nor encrypts data.
     ///
-    /// It neither authenticates clients nor encrypts data, so an address that other machines can reach still requires
-    /// ``allowsInsecureAddress``.
+    /// Nodes need none if they have certificates from `dqlite certificates`, or listen on a loopback address without
+    /// TLS.
     public var secret: [UInt8]? {
         get { self.clusterSecret?.bytes }
         set { self.clusterSecret = newValue.map { ClusterSecret($0) } }
+    }
+    /// The secret that ``secret`` replaces. Set it until all nodes have the new one.
+    public var previousSecret: [UInt8]? {
+        get { self.previousClusterSecret?.bytes }
+        set { self.previousClusterSecret = newValue.map { ClusterSecret($0) } }
     }
     /// A directory for log files that the node no longer needs, in the same file system as ``dataDirectory``. If `nil`,
     /// the node deletes them.
@@ -64,8 +76,8 @@ public struct DqliteNodeConfiguration: Sendable {
     public var storage = Storage()
     /// Settings for heartbeats, elections, and leases.
     public var consensus = Consensus()
-    /// Connects to another node. The default, `nil`, uses plain TCP. To add TLS or a tunnel, set this and
-    /// ``acceptedChannelInitializer``.
+    /// Connects to another node. The default, `nil`, uses TCP. To use a tunnel, set this and
+    /// ``acceptedChannelInitializer``. With ``tls``, the node encrypts the connection that this returns.
     ///
     /// The closure receives an address from the cluster's configuration, and the event loop that the connection must
     /// use.
@@ -97,6 +109,9 @@ public struct DqliteNodeConfiguration: Sendable {
     /// The newest version that the node supports. Tests lower it to imitate an older program.
     var newestVersion = ClusterVersion.newest
     var clusterSecret: ClusterSecret?
+    var previousClusterSecret: ClusterSecret?
+    /// The content of the files for TLS. The node sets this in its own copy of the configuration.
+    var security: NodeSecurity?
     /// The flags and variables from which this configuration was read, by the name of their setting.
     var spellings: [String: Spelling] = [:]
 
@@ -206,7 +221,7 @@ public struct DqliteNodeConfiguration: Sendable {
 
     /// Timeouts for clients.
     public struct Timeouts: Sendable, Hashable {
-        /// How long the node waits for the first 8 bytes of a connection before it closes the connection.
+        /// How long the node waits for the handshake of TLS and the first 8 bytes before it closes a connection.
         public var handshake = Duration.seconds(10)
         /// How long a request waits for the write lock of a database before it fails with Failure 5 (SQLITE_BUSY).
         public var write = Duration.seconds(5)

@@ -97,7 +97,7 @@ final class Member: Sendable {
             if let newest { greeter.update(newest) }
             self.greeter = greeter
             let transport = PeerTransport(
-                greeter: greeter, group: PeerEventLoop.group, dial: configuration.dialing, logger: logger)
+                greeter: greeter, group: PeerEventLoop.group, dial: configuration.peerDialing, logger: logger)
             self.transport = transport
             let changes = ClusterLog(start.configurations.last?.configuration, logger: logger)
             let snapshots = Snapshots()
@@ -308,7 +308,9 @@ extension Member {
 
     /// Returns the greeting of the node at an address.
     func greeting(at address: String, on eventLoop: any EventLoop) -> EventLoopFuture<PeerHello> {
-        self.configuration.dialing(address, eventLoop).flatMap { [greeter] channel in
+        self.configuration.peerDialing(address, eventLoop).always { [greeter] result in
+            if case .failure(let error as TLSFailure) = result { greeter.log(error, about: address) }
+        }.flatMap { [greeter] channel in
             greeter.introduce(to: channel).always { _ in channel.close(promise: nil) }
         }
     }

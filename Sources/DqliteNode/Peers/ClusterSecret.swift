@@ -10,6 +10,8 @@ package struct ClusterSecret: Sendable, CustomStringConvertible, CustomReflectab
     let bytes: [UInt8]
     /// The form that an earlier version uses with the same settings.
     let written: [UInt8]
+    /// The secret that other nodes may still have while it is being replaced.
+    var previous: [UInt8]?
 
     init(_ bytes: [UInt8], writtenAs written: [UInt8]? = nil) {
         self.written = written ?? bytes
@@ -18,7 +20,9 @@ package struct ClusterSecret: Sendable, CustomStringConvertible, CustomReflectab
     }
 
     /// The keys with which another node may prove that it knows the secret.
-    var keys: [[UInt8]] { [self.written, self.bytes, self.bytes + [10], self.bytes + [13, 10]] }
+    var keys: [[UInt8]] {
+        [self.written, self.bytes, self.bytes + [10], self.bytes + [13, 10], self.previous].compactMap(\.self)
+    }
 
     static func withoutLineBreaks(_ bytes: [UInt8]) -> [UInt8] {
         var bytes = bytes

@@ -1,6 +1,7 @@
 import DqliteFraming
 import DqliteProtocol
 package import DqliteRaft
+import DqliteTransport
 package import Logging
 package import NIOCore
 import Synchronization
@@ -19,6 +20,8 @@ package final class Greeter: Sendable {
         var secret: ClusterSecret?
         /// Whether the node needs a secret, because other machines can reach it.
         var needsSecret = false
+        /// Whether all connections use TLS. Without a secret, only the certificate of a node then admits another one.
+        var requiresTLS = false
         /// The checksum of the node's first list of members, or zero if it has none: see ``Founders``.
         var listChecksum: UInt64 = 0
         /// The newest version that the node supports.
@@ -135,12 +138,18 @@ package final class Greeter: Sendable {
 
     /// Admits a node that has proved that it knows the secret, or throws the reason for rejecting it. If this node has
     /// no cluster yet, it joins the cluster of a member that contacts it.
-    func admit(_ other: PeerHello, _ side: Greeting.Side) throws(PeerError) {
+    ///
+    /// - Parameter isCertified: Whether the other side of an accepted connection has the certificate of a node.
+    func admit(_ other: PeerHello, _ side: Greeting.Side, isCertified: Bool = false) throws(PeerError) {
         if other.serverID == self.node.id {
             let isItself = other.directoryID == self.node.directory.rawValue && other.address == self.node.address
             throw isItself ? .itself : .sameID(other.serverID)
         }
-        if self.node.needsSecret, self.node.secret == nil { throw .noSecret }
+        if self.node.secret == nil {
+            if self.node.needsSecret { throw .noSecret }
+            // The connecting side has verified the certificate of the accepting one during the handshake.
+            if self.node.requiresTLS, side == .accepting, !isCertified { throw .noNodeCertificate }
+        }
         try self.checkVersions(with: other)
         guard let theirs = other.cluster else {
             if side == .accepting, other.expectedID != 0 { throw .noCluster }
@@ -221,7 +230,9 @@ package final class Greeter: Sendable {
         promise.futureResult.whenComplete { result in
             timeout.cancel()
             guard case .failure(let error) = result else { return }
-            if let error = error as? PeerError { self.log(error, about: "\(channel.remoteAddress?.description ?? "")") }
+            if error is PeerError || error is TLSFailure {
+                self.log(error, about: "\(channel.remoteAddress?.description ?? "")")
+            }
             channel.close(promise: nil)
         }
         return promise.futureResult
@@ -231,6 +242,7 @@ package final class Greeter: Sendable {
     func log(_ error: any Error, about address: String) {
         // These errors require no action from an operator.
         if let error = error as? PeerError, error == .itself || error == .recovered { return }
+        if (error as? TLSFailure)?.isInconclusive == true { return }
         let now = ContinuousClock.now
         let isDue = self.state.withLock { state in
             if let last = state.logged[address], now - last < Self.logInterval { return false }
@@ -240,7 +252,8 @@ package final class Greeter: Sendable {
         }
         guard isDue else { return }
         self.logger.error(
-            "Rejected another node", metadata: ["server.address": "\(address)", "error": "\(error)"])
+            error is TLSFailure ? "Cannot use TLS with another node" : "Rejected another node",
+            metadata: ["server.address": "\(address)", "error": "\(error)"])
     }
 }
 
@@ -248,6 +261,9 @@ package final class Greeter: Sendable {
 final class GreetingHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
+
+    /// The response of a node that requires TLS to a greeting in plain text: the alert "protocol version".
+    static let tlsAlert: [UInt8] = [0x15, 3, 3, 0, 2, 2, 70]
 
     private var greeting: Greeting
     private let promise: EventLoopPromise<PeerHello>
@@ -279,6 +295,7 @@ final class GreetingHandler: ChannelInboundHandler, RemovableChannelHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.received.receive(self.unwrapInboundIn(data))
         do {
+            if self.received.readableBytesView.starts(with: Self.tlsAlert) { throw TLSFailure.required }
             var reply = context.channel.allocator.buffer(capacity: 64)
             let isDone = try self.greeting.receive(&self.received, reply: &reply)
             if reply.readableBytes > 0 { context.writeAndFlush(self.wrapOutboundOut(reply), promise: nil) }

@@ -1,6 +1,7 @@
 import DqliteFraming
 import DqliteProtocol
 import DqliteRaft
+import DqliteTransport
 import DqliteWire
 import NIOCore
 
@@ -54,15 +55,22 @@ struct Greeting: Sendable {
             if self.side == .accepting {
                 self.offeredKey = self.keys?.key(for: hello.serverID)
                 reply.writeImmutableBuffer(self.hello)
-                reply.writeImmutableBuffer(
-                    try Self.frame(PeerProof(proof: self.proof(of: .accepting, key: self.offeredKey))))
+                var proofs = self.proof(of: .accepting, key: self.offeredKey)
+                // The other node may know only one of two secrets. The oldest version accepts only one proof.
+                if let previous = self.keys?.secret.previous, hello.supported > .oldest {
+                    proofs += self.proof(of: .accepting, key: previous)
+                }
+                reply.writeImmutableBuffer(try Self.frame(PeerProof(proof: proofs)))
             }
         }
         guard let frame = try Self.nextFrame(&bytes) else { return false }
         let proof: PeerProof = try frame.dqliteMessage()
-        let key = self.keys?.secret.keys.first { Self.areEqual(proof.proof, self.proof(of: self.side.other, key: $0)) }
+        let parts = [Array(proof.proof.prefix(SHA256.size)), Array(proof.proof.dropFirst(SHA256.size))]
+        let key = self.keys?.secret.keys.first { key in
+            parts.contains { Self.areEqual($0, self.proof(of: self.side.other, key: key)) }
+        }
         guard self.keys == nil ? proof.proof.isEmpty : key != nil else { throw PeerError.secret }
-        if let key, let other = self.other { self.keys?.confirm(key, for: other.serverID) }
+        if let key, key != self.keys?.secret.previous, let other { self.keys?.confirm(key, for: other.serverID) }
         self.offeredKey = nil
         if self.side == .connecting {
             reply.writeImmutableBuffer(try Self.frame(PeerProof(proof: self.proof(of: .connecting, key: key))))
@@ -129,6 +137,8 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
     case secret
     /// Other machines can reach this node, but it has no secret.
     case noSecret
+    /// The other side has the certificate of a client, and there is no secret with which it could prove more.
+    case noNodeCertificate
     /// The other node wants to send messages, but belongs to no cluster.
     case noCluster
     case otherCluster(ClusterID, own: ClusterID)
@@ -154,6 +164,9 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
         case .noSecret:
             "other machines can reach this node, but it has no secret; set the same secret on all nodes "
                 + "(--secret-file or DQLITE_SECRET)"
+        case .noNodeCertificate:
+            "its certificate is not marked as a node's; add OU=\(TLSCertificate.nodeUnit) to the subject, or set the "
+                + "same secret on all nodes (--secret-file or DQLITE_SECRET)"
         case .olderNode(let supported, let required):
             "the cluster has version \(required), but the other node supports only \(supported); upgrade that node"
         case .newerCluster(let supported, let required):

@@ -184,7 +184,11 @@ struct Joining: Sendable {
                 if leader.address.isEmpty { continue }
                 return (try await Self.connect(to: leader.address, configuration), leader.address)
             } catch {
-                failure = JoiningError.unreachable(address, reason: "\(error)")
+                var reason = "\(error)"
+                if case ControlClientError.closed = error, configuration.outgoingTLS == nil {
+                    reason += "; if the cluster requires TLS, give this node certificates (--tls-certificate)"
+                }
+                failure = JoiningError.unreachable(address, reason: reason)
             }
         }
         throw failure

@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// It never runs SQL, so the statements of clients cannot delay the heartbeats and votes that it handles.
 ///
-/// Accepted connections with additional handlers, such as those for TLS, cannot move to this event loop. They stay on
+/// Accepted connections with handlers of the program cannot move to this event loop. They stay on
 /// an event loop of clients, which runs no SQL until they close.
 enum PeerEventLoop {
     /// Like NIO's global group, this group is never shut down.
@@ -16,6 +16,8 @@ enum PeerEventLoop {
     private static let sharedLoops = Mutex<[ObjectIdentifier: Int]>([:])
     /// Whether any event loop has ever had such a connection.
     private static let isAnyShared = Atomic<Bool>(false)
+
+    static func runs(_ channel: any Channel) -> Bool { channel.eventLoop === self.group.next() }
 
     /// Keeps SQL away from the event loop of a connection from another node until the connection closes.
     static func share(_ channel: any Channel) {

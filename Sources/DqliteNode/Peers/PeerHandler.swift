@@ -26,9 +26,7 @@ extension PeerReceiver {
     package func accept(_ channel: any Channel, _ connections: Connections, limit: Duration, logger: Logger) throws {
         guard connections.add(channel) else { return channel.close(promise: nil) }
         try channel.pipeline.syncOperations.addHandler(
-            HandshakeHandler(limit: limit, connections: connections, logger: logger) { word in
-                word == Preface.raft ? PeerHandler(receiver: self, timeout: limit, logger: logger) : nil
-            })
+            HandshakeHandler(limit: limit, connections: connections, peers: self, logger: logger))
     }
 }
 
@@ -42,6 +40,10 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
     /// How long the greeting may take.
     private let timeout: TimeAmount
     private let logger: Logger
+    /// Whether the other side has the certificate of a node.
+    private let isCertified: Bool
+    /// Called when the other node is admitted. Returns `false` if there are too many connections from nodes.
+    private let admitted: (any Channel) -> Bool
     private var greeting: Greeting?
     private var greetingTimeout: Scheduled<Void>?
     /// The ID and the data directory of the other node, or `nil` until the greeting is complete.
@@ -55,7 +57,11 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
     /// The mark of the next message.
     private var mark = MessageMark()
 
-    init(receiver: any PeerReceiver, timeout: Duration, logger: Logger) {
+    init(
+        receiver: any PeerReceiver, timeout: Duration, isCertified: Bool = false, logger: Logger,
+        admitted: @escaping (any Channel) -> Bool = { _ in true }
+    ) {
+        (self.isCertified, self.admitted) = (isCertified, admitted)
         self.receiver = receiver
         self.timeout = TimeAmount(timeout)
         self.logger = logger
@@ -114,7 +120,8 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
         if reply.readableBytes > 0 { context.writeAndFlush(self.wrapOutboundOut(reply), promise: nil) }
         guard isDone, let other = greeting.other else { return }
         self.greetingTimeout?.cancel()
-        try self.receiver.greeter.admit(other, .accepting)
+        try self.receiver.greeter.admit(other, .accepting, isCertified: self.isCertified)
+        guard self.admitted(context.channel) else { return context.close(promise: nil) }
         // If the expected ID is zero, the other node only wants this node's greeting.
         guard other.expectedID != 0 else { return self.receiver.connected(other) }
         guard other.expectedID == self.receiver.greeter.node.id else { return context.close(promise: nil) }

@@ -2,6 +2,7 @@ import DqliteEngine
 import DqliteFraming
 import DqliteProtocol
 import DqliteRaft
+import DqliteTransport
 import Logging
 import NIOCore
 import NIOPosix
@@ -51,6 +52,8 @@ final class PeerLink: @unchecked Sendable {
     /// element contains frames between which no other frames may be sent.
     private var bulk = CircularBuffer<[ByteBuffer]>()
     private var pause = PeerLink.firstPause
+    /// Whether frames are being written. A write can report a change of the channel's writability at once.
+    private var isWriting = false
     private var isStopped = false
     private var failures = 0
     private let lastFailure = Mutex<String?>(nil)
@@ -153,8 +156,11 @@ final class PeerLink: @unchecked Sendable {
             // Limit the number of buffered frames for a node that does not read.
             self.surplus = channel.isWritable ? 0 : self.surplus + frames.count
             guard self.surplus < Self.maximumSurplus else { return }
+            self.isWriting = true
             for frame in frames { channel.write(frame, promise: nil) }
+            self.isWriting = false
             channel.flush()
+            self.writeBulk()
         case .connecting:
             self.waiting += frames
             self.waiting.removeFirst(max(0, self.waiting.count - Self.maximumWaiting))
@@ -169,11 +175,13 @@ final class PeerLink: @unchecked Sendable {
 
     /// Writes waiting entries as long as the connection is writable.
     func writeBulk() {
-        guard case .open(let channel) = self.state, !self.bulk.isEmpty else { return }
+        guard case .open(let channel) = self.state, !self.isWriting else { return }
+        self.isWriting = true
         while channel.isWritable, let next = self.bulk.popFirst() {
             for frame in next { channel.write(frame, promise: nil) }
+            channel.flush()
         }
-        channel.flush()
+        self.isWriting = false
     }
 
     private func connect() {
@@ -203,7 +211,9 @@ final class PeerLink: @unchecked Sendable {
                     metadata: ["dqlite.peer": "\(self.id)", "peer.address": "\(address)", "error": "\(absence.reason)"])
                 self.connect(to: addresses.dropFirst())
             case .failure(let absence as Absence):
-                if absence.reason is PeerError { self.greeter.log(absence.reason, about: address) }
+                if absence.reason is PeerError || absence.reason is TLSFailure {
+                    self.greeter.log(absence.reason, about: address)
+                }
                 self.failed(absence.reason)
             case .failure(let error): self.failed(error)
             }

@@ -1,5 +1,9 @@
 /// SHA-256 (FIPS 180-4) and HMAC-SHA-256 (RFC 2104), for short inputs.
+///
+/// On Linux, swift-crypto compiles its own copy of BoringSSL, which takes minutes. Programs without TLS must not need
+/// BoringSSL, and those with TLS would build it twice. The tests compare this code with swift-crypto.
 enum SHA256 {
+    static let size = 32
     private static let blockSize = 64
     private static let initial: [UInt32] = [
         0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19,

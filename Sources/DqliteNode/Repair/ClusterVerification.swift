@@ -1,3 +1,4 @@
+package import DqliteMembership
 import DqliteProtocol
 import DqliteRaft
 import DqliteTransport
@@ -10,12 +11,18 @@ package struct ClusterVerification: Sendable {
     /// A sentence about the compared copies.
     package private(set) var summary = ""
 
-    private let client = CopyClient(dial: Connector.dialPeer, eventLoops: MultiThreadedEventLoopGroup.singleton)
+    private let client: CopyClient
 
     /// Lets all members read their files, and compares their digests. No leader is needed.
     ///
     /// - Throws: ``DqliteNodeError`` if no node at these addresses knows a cluster.
-    package init(members seeds: [String]) async throws {
+    package init(members seeds: [String], tls: DqliteTLSConfiguration? = nil) async throws {
+        var dial = Connector.dialPeer
+        if let tls {
+            let context = try TLSCredentials.context(for: tls)
+            dial = Connector.encrypting(dial, tls.knowing(seeds: seeds.compactMap { DqliteAddress($0) })) { context }
+        }
+        self.client = CopyClient(dial: dial, eventLoops: MultiThreadedEventLoopGroup.singleton)
         let answers = await self.client.ask(seeds)
         let known = answers.values.compactMap { try? $0.get() }.filter { !$0.servers.isEmpty }
         guard let newest = known.max(by: { $0.copies.first?.index ?? 0 < $1.copies.first?.index ?? 0 }) else {

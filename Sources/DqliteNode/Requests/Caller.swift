@@ -11,6 +11,8 @@ package struct Caller: Sendable {
     var encoding = WireEncoding.protobuf
     /// The connection whose sessions get one share of the engine's threads together, or `nil` if each has its own.
     var connection: ObjectIdentifier?
+    /// The name in the client's certificate if the node's permissions apply to it. Otherwise, it may do everything.
+    var client: String?
     /// Continues requests that had to wait for the cluster.
     package let eventLoop: any EventLoop
 
@@ -25,13 +27,21 @@ package struct Caller: Sendable {
     }
 
     package func openSession(database: String, isStateless: Bool) throws(EngineError) -> ClientSession {
+        try self.authorize(.open(OpenRequest(name: database)))
         let storage = try self.node.storage.openSession(
             database: database, encoding: self.encoding, isStateless: isStateless, connection: self.connection)
         return ClientSession(storage, database: database, caller: self)
     }
 
     /// Returns the response to a request that needs no session.
-    func response(to request: Request.Body) -> LocalResponse { self.node.response(to: request) }
+    func response(to request: Request.Body) -> LocalResponse {
+        do { try self.authorize(request) } catch { return .now(error.response) }
+        switch self.node.response(to: request) {
+        case .now(let response): return .now(self.restricted(response))
+        case .later(let begin): return .later { respond in begin { respond(self.restricted($0)) } }
+        case .dump(let name): return .dump(name)
+        }
+    }
 
     /// Responds to a request that needs no session with a single message. May call `completion` before returning.
     package func respond(to request: Request.Body, completion: @escaping @Sendable (Response.Body) -> Void) {

@@ -52,6 +52,9 @@ package final class ClientSession: Sendable {
         _ kind: RequestKind, revision: UInt8 = 0, body: ByteBuffer, context: RequestContext, sink: any ResponseSink,
         immediately: (any StorageSession) -> Bool = { _ in false }
     ) throws(EngineError) -> Bool {
+        var checked = context
+        try self.caller.authorize(kind, in: self.database, context: &checked)
+        let context = checked
         // go-dqlite releases its statements even after the node has lost its leadership.
         if kind != .finalize || self.caller.encoding != .dqlite { try self.caller.admit(context) }
         guard !self.isOver else { throw .isReceiving }

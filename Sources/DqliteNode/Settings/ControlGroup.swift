@@ -1,3 +1,5 @@
+import DqliteTransport
+
 /// Finds the memory limit that Linux enforces for this process, for example in a container.
 enum ControlGroup {
     /// The limit in bytes when the process first asked for it, or `nil` if there is none.

@@ -1,3 +1,4 @@
+import DqliteTransport
 package import Logging
 
 /// The result of reading flags, environment variables, and a settings file.
@@ -14,11 +15,14 @@ package struct NodeSettings: Sendable {
     var memberCount: Int?
     var join: [DqliteAddress]?
     var role = DqliteRole.voter
+    /// The parts of `node.tls`, which are empty if they are missing.
+    var tls: DqliteTLSConfiguration
     let files = SmallFile.Cache()
     private(set) var warnings: [(message: Logger.Message, metadata: Logger.Metadata)] = []
 
     package init(_ node: DqliteNodeConfiguration) {
         self.node = node
+        self.tls = node.tls ?? DqliteTLSConfiguration(certificate: "", key: "", ca: "")
         switch node.start {
         case .members(let members): self.members = members
         case .membersNamed(let names, let count): (self.members, self.memberCount) = (names, count)
@@ -59,6 +63,7 @@ package struct NodeSettings: Sendable {
             settings.node.spellings[Setting.secret.name]?.name = "the secret in \(file.name)"
         }
         try settings.setStart(values)
+        try settings.setTLS(values)
         if let value = values[Setting.callTimeout.name], let violation = Setting.callTimeout.violation(settings) {
             throw value.error(mustBe: violation)
         }
@@ -146,6 +151,19 @@ package struct NodeSettings: Sendable {
                 values[setting.name] = value
             }
         }
+    }
+
+    private mutating func setTLS(_ values: [String: SettingValue]) throws {
+        // A flag with an empty value is a mistake too, such as a variable of the shell that is not set.
+        guard let given = Setting.tls.lazy.compactMap({ values[$0.name] }).first else { return }
+        let parts = [
+            (Setting.tlsCertificate, self.tls.certificate), (.tlsKey, self.tls.key), (.tlsAuthority, self.tls.ca),
+        ]
+        let missing = parts.filter(\.1.isEmpty).map { self.node.name(of: $0.0) }
+        guard missing.isEmpty else {
+            throw given.error("TLS needs a path in \(missing.joined(separator: " and ")) too")
+        }
+        self.node.tls = self.tls
     }
 
     // MARK: The start

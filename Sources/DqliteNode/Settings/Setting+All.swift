@@ -1,10 +1,11 @@
+import DqliteTransport
 import Logging
 
 /// To add a setting, add an entry here. Then update the table in `docs/settings.md`:
 /// `DQLITE_RECORD=1 scripts/test --filter SettingsManualTests`
 extension Setting {
     /// All settings, in the order in which they are shown, applied, and validated.
-    package static let all = Self.cluster + Self.process + Self.consensus + Self.storage + Self.clients
+    package static let all = Self.cluster + Self.security + Self.process + Self.consensus + Self.storage + Self.clients
 
     // MARK: The node and its cluster
 
@@ -62,35 +63,6 @@ extension Setting {
             cluster, and a new node with another ID waits until a client adds it to one.
             """)
 
-    static let secretFile = Setting(
-        "secret-file", property: "secret",
-        help: """
-            A file with the secret of the cluster: at least 16 random bytes, the same on all nodes. The variable \
-            DQLITE_SECRET can contain the secret instead. Nodes that listen on a loopback address need none.
-            """
-    ) { value, settings in
-        do throws(SmallFile.Failure) {
-            settings.node.secret = ClusterSecret.withoutLineBreaks(try settings.files.read(value.text, limit: 4096))
-        } catch {
-            // Omit the path, because it may be the secret itself.
-            throw value.error("cannot read the file that \(value.name) names: \(error.reason)")
-        }
-    }
-
-    // The secret has no flag, because other users can see the command line.
-    static let secret = Setting(
-        "secret", property: "secret", form: .variableOnly, rejectsEmptyVariable: true,
-        help: "The secret of the cluster. Line breaks at its end do not count."
-    ) { value, settings in
-        let literal = Array(value.literal.utf8)
-        let bytes = value.place == nil ? ClusterSecret.withoutLineBreaks(literal) : Array(value.text.utf8)
-        settings.node.clusterSecret = ClusterSecret(bytes, writtenAs: literal)
-    }
-
-    static let insecure = Setting(
-        "insecure", .yesOrNo, \.node.allowsInsecureAddress, property: "allowsInsecureAddress", form: .toggle,
-        help: "Allow an address that other machines can reach, although connections are not encrypted.")
-
     static let restored = Setting(
         "restored", .yesOrNo, \.node.isRestored, property: "isRestored", form: .toggle,
         help: """
@@ -103,8 +75,7 @@ extension Setting {
         help: "The address on which to serve /livez, /readyz, and /metrics over plain HTTP, as HOST:PORT.")
 
     private static let cluster: [Setting] = [
-        .dataDirectory, .address, .advertise, .members, .memberCount, .join, .role, .id, .secretFile, .secret,
-        .insecure, .restored,
+        .dataDirectory, .address, .advertise, .members, .memberCount, .join, .role, .id, .restored,
         Setting(
             "failure-domain", .number, \.node.failureDomain, property: "failureDomain",
             help: """
@@ -320,7 +291,7 @@ extension Setting {
             help: "The maximum number of concurrent requests without a session on a connection. Further ones wait."),
         Setting(
             "handshake-timeout", .duration.from(.zero), \.node.timeouts.handshake, property: "timeouts.handshake",
-            help: "How long the node waits for the first bytes of a connection."),
+            help: "How long the node waits for the handshake of TLS and the first bytes of a connection."),
         Setting(
             "write-timeout", .duration.from(.zero), \.node.timeouts.write, property: "timeouts.write",
             help: "How long a request waits for the write lock of a database."),

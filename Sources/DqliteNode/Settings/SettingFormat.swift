@@ -95,6 +95,10 @@ extension SettingFormat where Value == DqliteRole {
     package static var role: Self { .choice(["voter": .voter, "standby": .standby, "spare": .spare]) }
 }
 
+extension SettingFormat where Value == DqliteNodeConfiguration.TLSMode {
+    static var tlsMode: Self { .choice(["accept": .accept, "use": .use, "require": .require]) }
+}
+
 extension SettingFormat where Value == Logger.Level {
     static var logLevel: Self {
         .choice(

@@ -1,49 +1,14 @@
-/// Reads a file with lines of the form `DQLITE_NAME=VALUE`.
-///
-/// Errors name the line, but never quote it, because it can contain the secret.
-enum SettingsFile {
-    private static let maximumSize = 1 << 20
+import DqliteTransport
 
+/// Reads a file with lines of the form `DQLITE_NAME=VALUE`.
+enum SettingsFile {
     /// Returns the values in the order of their lines.
     static func read(_ path: String, from files: SmallFile.Cache) throws(DqliteNodeError) -> [SettingValue] {
-        let bytes: [UInt8]
-        do {
-            bytes = try files.read(path, limit: self.maximumSize + 1)
-        } catch {
-            throw DqliteNodeError(.invalidConfiguration, "cannot read \(path): \(error.reason)")
-        }
-        guard bytes.count <= self.maximumSize else {
-            throw DqliteNodeError(.invalidConfiguration, "\(path) has more than 1 MiB, so it is not a settings file")
-        }
-        var values: [SettingValue] = []
-        let lines = self.text(of: bytes).split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-        for (index, line) in lines.enumerated() {
-            // Files that were concatenated can have a byte order mark on any line.
-            let line = line.drop { $0 == "\u{FEFF}" }.trimmed
-            if line.isEmpty || line.hasPrefix("#") || line.hasPrefix(";") { continue }
-            values.append(try self.value(in: line, at: "\(path):\(index + 1)"))
-        }
-        return values
+        try TextFile.lines(of: path, from: files).map(self.value)
     }
 
-    /// Decodes UTF-8, or UTF-16 with a byte order mark, which PowerShell writes.
-    private static func text(of bytes: [UInt8]) -> String {
-        let isBigEndian = bytes.starts(with: [0xfe, 0xff])
-        guard isBigEndian || bytes.starts(with: [0xff, 0xfe]) else { return String(decoding: bytes, as: UTF8.self) }
-        let units = stride(from: 2, to: bytes.count - 1, by: 2).map { index in
-            let unit = UInt16(bytes[index]) | UInt16(bytes[index + 1]) << 8
-            return isBigEndian ? unit.byteSwapped : unit
-        }
-        return String(decoding: units, as: UTF16.self)
-    }
-
-    private static func value(in line: Substring, at place: String) throws(DqliteNodeError) -> SettingValue {
-        func error(_ message: String) -> DqliteNodeError {
-            DqliteNodeError(.invalidConfiguration, "\(place): \(message)")
-        }
-        guard !line.contains("\u{FFFD}"), !line.contains("\0") else {
-            throw error("the line is not valid text; save the file as UTF-8")
-        }
+    private static func value(in source: TextFile.Line) throws(DqliteNodeError) -> SettingValue {
+        let (line, place, error) = (source.text, source.place, source.error)
         var words = line.prefix { $0 != "=" }.split(whereSeparator: \.isWhitespace)
         if words.first == "export" { words.removeFirst() }
         guard let equals = line.firstIndex(of: "="), words.count == 1, words[0].uppercased().hasPrefix("DQLITE_") else {
@@ -54,7 +19,7 @@ enum SettingsFile {
         let literal = String(rest.trimmed)
         var text = self.withoutQuotesAndComment(rest)
         // A secret can contain any character, and an earlier version may have created a directory with this name.
-        if name == Setting.secret.variable || name == Setting.dataDirectory.variable && SmallFile.exists(literal) {
+        if name.hasSuffix("_SECRET") || name == Setting.dataDirectory.variable && SmallFile.exists(literal) {
             text = text ?? literal[...]
         }
         guard let text else {

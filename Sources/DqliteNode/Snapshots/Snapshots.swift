@@ -66,7 +66,7 @@ final class Snapshots: Sendable {
                     "dqlite.peer": "\(node)", "dqlite.bytes": "\(copy.size)", "dqlite.index": "\(copy.start)",
                 ])
             let metadata = try member.metadata(at: copy.start)
-            let dial = member.configuration.dialing
+            let dial = member.configuration.peerDialing
             dial(address, member.configuration.eventLoops.next()).flatMap { channel in
                 member.greeter.greet(channel, expecting: node.rawValue)
             }.flatMapThrowing { channel in

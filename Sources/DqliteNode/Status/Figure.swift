@@ -51,6 +51,14 @@ struct Figure: Sendable {
             label: "dqlite_node_backup_failed", "1 if a scheduled backup has failed since the last complete one",
             value: { $0.backupError.isEmpty ? 0 : 1 }),
         Figure(
+            label: "dqlite_node_certificate_expiry_seconds",
+            "When the node's certificate or its authority expires, in seconds since 1970",
+            value: { $0.certificateExpiry == 0 ? nil : Double($0.certificateExpiry) }),
+        Figure(
+            label: "dqlite_node_has_security_warning",
+            "1 if a certificate expires soon, or the node cannot use a changed certificate or list of permissions",
+            value: { $0.securityWarning.isEmpty ? 0 : 1 }),
+        Figure(
             label: "dqlite_member_silence_seconds", "The time since a member last responded to this leader",
             member: { Double($0.silenceMilliseconds) / 1000 }),
         Figure(

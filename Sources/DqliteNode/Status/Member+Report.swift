@@ -79,6 +79,7 @@ extension DqliteNode {
         report.weight = self.clients.withLock { $0 }?.weight ?? 0
         report.backupAgeMilliseconds = self.lastBackupAge.map { max(1, $0.wholeMilliseconds) } ?? 0
         report.backupError = self.lastBackupError ?? ""
+        self.configuration.security?.describe(in: &report)
         return report
     }
 }

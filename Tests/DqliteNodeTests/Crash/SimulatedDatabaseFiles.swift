@@ -147,9 +147,8 @@ final class SimulatedDatabaseFiles: Sendable {
                 guard FileManager.default.createFile(atPath: path, contents: Data(image)) else {
                     throw CocoaError(.fileWriteUnknown)
                 }
-                var status = stat()
-                guard stat(path, &status) == 0 else { throw CocoaError(.fileReadUnknown) }
-                state.files[UInt64(status.st_ino)] = File(name: file.name, durable: image, isNamed: true)
+                guard let number = inode(at: path) else { throw CocoaError(.fileReadUnknown) }
+                state.files[number] = File(name: file.name, durable: image, isNamed: true)
             }
         }
     }
@@ -220,11 +219,9 @@ final class SimulatedDatabaseFiles: Sendable {
                 errno = EIO
                 return -1
             }
-            var status = stat()
-            guard fstat(descriptor, &status) == 0 else { return -1 }
-            let number = UInt64(status.st_ino)
+            guard let number = inode(of: descriptor) else { return -1 }
             if state.files[number] == nil {
-                guard let name = Self.name(of: status, in: state.directory) else {
+                guard let name = Self.name(of: number, in: state.directory) else {
                     preconditionFailure("the changed file is not in the directory")
                 }
                 state.files[number] = File(name: name)
@@ -236,12 +233,9 @@ final class SimulatedDatabaseFiles: Sendable {
         }
     }
 
-    private static func name(of file: stat, in directory: String) -> String? {
+    private static func name(of file: UInt64, in directory: String) -> String? {
         let names = try? FileManager.default.contentsOfDirectory(atPath: directory)
-        return names?.first { name in
-            var status = stat()
-            return lstat("\(directory)/\(name)", &status) == 0 && status.st_ino == file.st_ino
-        }
+        return names?.first { inode(at: "\(directory)/\($0)") == file }
     }
 
     private func write(_ descriptor: CInt, _ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int {

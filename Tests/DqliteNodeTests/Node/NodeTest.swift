@@ -81,10 +81,19 @@ final class TestConnection {
     static func with<Result>(
         _ address: DqliteAddress, _ body: (TestConnection) async throws -> Result
     ) async throws -> Result {
+        try await self.with(address, initializer: { _ in }, body)
+    }
+
+    /// - Parameter initializer: Adds handlers, such as those for TLS.
+    static func with<Result>(
+        _ address: DqliteAddress, initializer: @escaping @Sendable (any Channel) throws -> Void,
+        _ body: (TestConnection) async throws -> Result
+    ) async throws -> Result {
         let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connect(host: address.host!, port: address.port!) { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
+                    try initializer(channel)
+                    return try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
                 }
             }
         return try await channel.executeThenClose { inbound, outbound in

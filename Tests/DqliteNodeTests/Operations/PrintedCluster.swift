@@ -29,6 +29,7 @@ final class PrintedCluster {
     static func with(_ body: (PrintedCluster) async throws -> Void) async throws {
         try await withTemporaryDirectoryAsync { path in
             try "0123456789abcdef0123456789abcdef\n".write(toFile: path + "/secret", atomically: true, encoding: .utf8)
+            try "DQLITE_SECRET_FILE=secret\n".write(toFile: path + "/settings", atomically: true, encoding: .utf8)
             let cluster = PrintedCluster(path: path)
             defer { for machine in cluster.nodes.keys { cluster.stop(machine, with: SIGKILL) } }
             try await body(cluster)
@@ -74,7 +75,7 @@ final class PrintedCluster {
     func startMembers(_ machines: [Int], _ members: String = PrintedCluster.three, options: String = "") throws {
         let printed = """
             dqlite node --address 10.0.0.1:9001 --members 10.0.0.1:9001,10.0.0.2:9001,10.0.0.3:9001 \
-            --data-dir /var/lib/dqlite --secret-file /etc/dqlite/secret --insecure
+            --data-dir /var/lib/dqlite --settings-file /etc/dqlite/settings
             """
         for machine in machines {
             let command = printed.replacing("--address 10.0.0.1", with: "--address 10.0.0.\(machine)")

@@ -7,9 +7,9 @@ import Testing
 /// Performs the procedures of `docs/operations.md`.
 @Suite(.timeLimit(.minutes(5)))
 struct ProcedureTests {
-    private static let options = " --data-dir /var/lib/dqlite --secret-file /etc/dqlite/secret --insecure"
+    private static let options = " --data-dir /var/lib/dqlite --settings-file /etc/dqlite/settings"
 
-    @Test(arguments: ["docs/operations.md", "docs/monitoring.md"])
+    @Test(arguments: ["docs/operations.md", "docs/monitoring.md", "docs/security.md"])
     func testsContainAllPrintedCommands(page: String) throws {
         func joined(_ text: String) -> String { text.replacing(/\s*\\\n\s*/, with: " ") }
         let folder = URL(filePath: #filePath).deletingLastPathComponent()

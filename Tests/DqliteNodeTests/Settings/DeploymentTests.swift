@@ -46,7 +46,6 @@ struct DeploymentTests {
             uniqueKeysWithValues: unit.matches(of: /\s--([a-z-]+) (\S+)/).map { (String($0.1), [String($0.2)]) })
         #expect(Set(flags.keys).isSubset(of: Setting.all.map(\.name)))
         flags["settings-file"] = [folder.appending(path: "settings").path]
-        flags["secret-file"] = nil
         let settings = try NodeSettings.program(flags: flags, variables: [:])
         try settings.node.validate()
         let backups = try #require(settings.node.backups.directory)

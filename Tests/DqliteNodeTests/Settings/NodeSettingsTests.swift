@@ -41,6 +41,8 @@ import Testing
         }
         let before = properties(try self.read().node)
         for setting in Setting.all where setting.property?.contains(".") == true {
+            // The files for TLS are valid only together.
+            if setting.property?.hasPrefix("tls.") == true { continue }
             let settings = try #require(
                 ["77", "77s", "no"].lazy.compactMap { try? self.read([:], [setting.variable: $0]) }.first)
             let changed = properties(settings.node).filter { before[$0.key] != $0.value && $0.key != "spellings" }

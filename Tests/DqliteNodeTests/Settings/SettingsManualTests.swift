@@ -51,7 +51,7 @@ import Testing
         let manifest = Self.root.appending(path: "Examples/Deployment/kubernetes.yaml")
         let text = try String(contentsOf: manifest, encoding: .utf8)
         for address in ["10.0.0.1", "fd00::1"] {
-            var variables = ["DQLITE_SECRET": "0123456789abcdef\n"]
+            var variables: [String: String] = [:]
             for match in text.matches(of: /name: (DQLITE_\w+), value: "(.*)"/) {
                 variables[String(match.1)] = String(match.2).replacing("$(POD_IP)", with: address)
             }

@@ -604,6 +604,21 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
     set {_uniqueStorage()._backupError = newValue}
   }
 
+  public var tlsMode: String {
+    get {_storage._tlsMode}
+    set {_uniqueStorage()._tlsMode = newValue}
+  }
+
+  public var certificateExpiry: UInt64 {
+    get {_storage._certificateExpiry}
+    set {_uniqueStorage()._certificateExpiry = newValue}
+  }
+
+  public var securityWarning: String {
+    get {_storage._securityWarning}
+    set {_uniqueStorage()._securityWarning = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1812,7 +1827,7 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -1835,6 +1850,9 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _failureDomain: UInt64 = 0
     var _weight: UInt64 = 0
     var _backupError: String = String()
+    var _tlsMode: String = String()
+    var _certificateExpiry: UInt64 = 0
+    var _securityWarning: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1865,6 +1883,9 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _failureDomain = source._failureDomain
       _weight = source._weight
       _backupError = source._backupError
+      _tlsMode = source._tlsMode
+      _certificateExpiry = source._certificateExpiry
+      _securityWarning = source._securityWarning
     }
   }
 
@@ -1903,6 +1924,9 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 18: try { try decoder.decodeSingularUInt64Field(value: &_storage._failureDomain) }()
         case 19: try { try decoder.decodeSingularUInt64Field(value: &_storage._weight) }()
         case 20: try { try decoder.decodeSingularStringField(value: &_storage._backupError) }()
+        case 21: try { try decoder.decodeSingularStringField(value: &_storage._tlsMode) }()
+        case 22: try { try decoder.decodeSingularUInt64Field(value: &_storage._certificateExpiry) }()
+        case 23: try { try decoder.decodeSingularStringField(value: &_storage._securityWarning) }()
         default: break
         }
       }
@@ -1971,6 +1995,15 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       if !_storage._backupError.isEmpty {
         try visitor.visitSingularStringField(value: _storage._backupError, fieldNumber: 20)
       }
+      if !_storage._tlsMode.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._tlsMode, fieldNumber: 21)
+      }
+      if _storage._certificateExpiry != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._certificateExpiry, fieldNumber: 22)
+      }
+      if !_storage._securityWarning.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._securityWarning, fieldNumber: 23)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -2000,6 +2033,9 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._failureDomain != rhs_storage._failureDomain {return false}
         if _storage._weight != rhs_storage._weight {return false}
         if _storage._backupError != rhs_storage._backupError {return false}
+        if _storage._tlsMode != rhs_storage._tlsMode {return false}
+        if _storage._certificateExpiry != rhs_storage._certificateExpiry {return false}
+        if _storage._securityWarning != rhs_storage._securityWarning {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -784,10 +784,23 @@ struct  Dqlite__NodeReport
    * A human-readable reason why a scheduled backup has failed since the last complete one, or empty.
    */
   char *backup_error;
+  /*
+   * Which connections of the node use TLS: "accept", "use", or "require". Empty if it has no certificates.
+   */
+  char *tls_mode;
+  /*
+   * When the node's certificate or one of its authorities expires, in seconds since 1970. Zero without certificates.
+   */
+  uint64_t certificate_expiry;
+  /*
+   * A human-readable warning that a certificate expires soon, or that the node cannot use a changed certificate or list
+   * of permissions. Empty if there is none.
+   */
+  char *security_warning;
 };
 #define DQLITE__NODE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string }
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string }
 
 
 /*

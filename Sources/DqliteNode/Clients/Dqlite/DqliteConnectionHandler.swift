@@ -13,6 +13,8 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     typealias OutboundOut = ByteBuffer
 
     private let node: NodeState
+    /// See ``Caller/client``.
+    private let client: String?
     private let logger: Logger
     /// Whether the connection began with ``Preface/dqliteLegacy``. If so, the response to Leader has an older form.
     private let isLegacy: Bool
@@ -30,8 +32,9 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     private var readIsHeld = false
     private var needsFlush = false
 
-    init(node: NodeState, isLegacy: Bool, logger: Logger) {
+    init(node: NodeState, client: String?, isLegacy: Bool, logger: Logger) {
         self.node = node
+        self.client = client
         self.logger = logger
         self.isLegacy = isLegacy
         self.budget = ResultBudget(limit: node.limits.pendingBytesPerConnection)
@@ -173,7 +176,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     }
 
     private func caller(_ context: ChannelHandlerContext) -> Caller {
-        Caller(node: self.node, encoding: .dqlite, eventLoop: context.eventLoop)
+        Caller(node: self.node, encoding: .dqlite, client: self.client, eventLoop: context.eventLoop)
     }
 
     private func runStatement(_ kind: RequestKind, _ frame: DqliteFrame, context: ChannelHandlerContext) {

@@ -17,6 +17,8 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     typealias Machine = RequestScheduler
 
     private let node: NodeState
+    /// See ``Caller/client``.
+    private let client: String?
     private let logger: Logger
     private let budget: ResultBudget
     private var machine: Machine
@@ -38,8 +40,9 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private var needsFlush = false
     private var isFlushScheduled = false
 
-    init(node: NodeState, logger: Logger) {
+    init(node: NodeState, client: String?, logger: Logger) {
         self.node = node
+        self.client = client
         self.logger = logger
         self.budget = ResultBudget(limit: node.limits.pendingBytesPerConnection)
         self.machine = Machine(limits: node.limits)
@@ -48,7 +51,8 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
-        let caller = Caller(node: self.node, connection: ObjectIdentifier(self), eventLoop: context.eventLoop)
+        let caller = Caller(
+            node: self.node, connection: ObjectIdentifier(self), client: self.client, eventLoop: context.eventLoop)
         (self.context, self.caller, self.sessions) = (context, caller, SlotSessions(caller: caller))
     }
 

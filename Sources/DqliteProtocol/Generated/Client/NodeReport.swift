@@ -44,6 +44,13 @@ public struct NodeReport: Hashable, Sendable {
     public var weight: UInt64
     /// A human-readable reason why a scheduled backup has failed since the last complete one, or empty.
     public var backupError: String
+    /// Which connections of the node use TLS: "accept", "use", or "require". Empty if it has no certificates.
+    public var tlsMode: String
+    /// When the node's certificate or one of its authorities expires, in seconds since 1970. Zero without certificates.
+    public var certificateExpiry: UInt64
+    /// A human-readable warning that a certificate expires soon, or that the node cannot use a changed certificate or
+    /// list of permissions. Empty if there is none.
+    public var securityWarning: String
 
     @inlinable
     public init(
@@ -66,7 +73,10 @@ public struct NodeReport: Hashable, Sendable {
         backupAgeMilliseconds: UInt64 = 0,
         failureDomain: UInt64 = 0,
         weight: UInt64 = 0,
-        backupError: String = ""
+        backupError: String = "",
+        tlsMode: String = "",
+        certificateExpiry: UInt64 = 0,
+        securityWarning: String = ""
     ) {
         self.serverID = serverID
         self.address = address
@@ -88,6 +98,9 @@ public struct NodeReport: Hashable, Sendable {
         self.failureDomain = failureDomain
         self.weight = weight
         self.backupError = backupError
+        self.tlsMode = tlsMode
+        self.certificateExpiry = certificateExpiry
+        self.securityWarning = securityWarning
     }
 }
 
@@ -121,6 +134,9 @@ extension NodeReport: ProtobufMessage {
         if self.failureDomain != 0 { size &+= 2 &+ varintSize(self.failureDomain) }
         if self.weight != 0 { size &+= 2 &+ varintSize(self.weight) }
         if !self.backupError.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.backupError.utf8.count) }
+        if !self.tlsMode.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.tlsMode.utf8.count) }
+        if self.certificateExpiry != 0 { size &+= 2 &+ varintSize(self.certificateExpiry) }
+        if !self.securityWarning.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.securityWarning.utf8.count) }
         return size
     }
 
@@ -148,6 +164,9 @@ extension NodeReport: ProtobufMessage {
         if self.failureDomain != 0 { writer.varint(self.failureDomain, key: ProtobufKey.failureDomain) }
         if self.weight != 0 { writer.varint(self.weight, key: ProtobufKey.weight) }
         if !self.backupError.isEmpty { writer.string(self.backupError, key: ProtobufKey.backupError) }
+        if !self.tlsMode.isEmpty { writer.string(self.tlsMode, key: ProtobufKey.tlsMode) }
+        if self.certificateExpiry != 0 { writer.varint(self.certificateExpiry, key: ProtobufKey.certificateExpiry) }
+        if !self.securityWarning.isEmpty { writer.string(self.securityWarning, key: ProtobufKey.securityWarning) }
     }
 
     @inlinable
@@ -179,6 +198,9 @@ extension NodeReport: ProtobufMessage {
             case ProtobufKey.failureDomain: self.failureDomain = try reader.varint()
             case ProtobufKey.weight: self.weight = try reader.varint()
             case ProtobufKey.backupError: self.backupError = try reader.string()
+            case ProtobufKey.tlsMode: self.tlsMode = try reader.string()
+            case ProtobufKey.certificateExpiry: self.certificateExpiry = try reader.varint()
+            case ProtobufKey.securityWarning: self.securityWarning = try reader.string()
             default: try reader.skip(key)
             }
         }
@@ -208,5 +230,8 @@ extension NodeReport {
         @inlinable public static var failureDomain: UInt32 { 144 }
         @inlinable public static var weight: UInt32 { 152 }
         @inlinable public static var backupError: UInt32 { 162 }
+        @inlinable public static var tlsMode: UInt32 { 170 }
+        @inlinable public static var certificateExpiry: UInt32 { 176 }
+        @inlinable public static var securityWarning: UInt32 { 186 }
     }
 }

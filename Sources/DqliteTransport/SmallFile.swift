@@ -9,12 +9,12 @@ import Synchronization
 #endif
 
 /// Reads files with settings, which are small enough to read at once.
-enum SmallFile {
+package enum SmallFile {
     /// The reason why a file cannot be read, without its path.
-    struct Failure: Error { var reason: String }
+    package struct Failure: Error { package var reason: String }
 
     /// Returns the first `limit` bytes of a file.
-    static func read(_ path: String, limit: Int) throws(Failure) -> [UInt8] {
+    package static func read(_ path: String, limit: Int) throws(Failure) -> [UInt8] {
         guard let file = fopen(path, "r") else { throw Failure(reason: String(cString: strerror(errno))) }
         defer { fclose(file) }
         var bytes = [UInt8](repeating: 0, count: limit)
@@ -24,10 +24,19 @@ enum SmallFile {
     }
 
     /// Reads each file only once, because a pipe has no data for a second reader.
-    final class Cache: Sendable, CustomReflectable {
+    package final class Cache: Sendable, CustomReflectable {
         private let files = Mutex<[String: Result<[UInt8], Failure>]>([:])
 
-        func read(_ path: String, limit: Int) throws(Failure) -> [UInt8] {
+        package init() {}
+
+        /// Like ``read(_:limit:)``, but returns the current content of a regular file.
+        package func reread(_ path: String, limit: Int) throws(Failure) -> [UInt8] {
+            var status = stat()
+            let isPipe = stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
+            return try isPipe ? self.read(path, limit: limit) : SmallFile.read(path, limit: limit)
+        }
+
+        package func read(_ path: String, limit: Int) throws(Failure) -> [UInt8] {
             let result =
                 self.files.withLock { $0[path] }
                 ?? Result { () throws(Failure) in try SmallFile.read(path, limit: limit) }
@@ -36,8 +45,8 @@ enum SmallFile {
         }
 
         // The files can contain the secret.
-        var customMirror: Mirror { Mirror(self, children: []) }
+        package var customMirror: Mirror { Mirror(self, children: []) }
     }
 
-    static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+    package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 }

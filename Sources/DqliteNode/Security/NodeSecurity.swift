@@ -1,0 +1,130 @@
+import DqliteProtocol
+import DqliteTransport
+import Logging
+import Synchronization
+
+/// The certificates and the permissions of a node. It follows the changes of their files.
+final class NodeSecurity: Sendable, CustomReflectable {
+    /// The pause between two readings of the files.
+    private static let interval = Duration.milliseconds(500)
+    private static let warningInterval = Duration.seconds(12 * 3600)
+
+    let credentials: TLSCredentials
+    let mode: DqliteNodeConfiguration.TLSMode
+    private let permissionsFile: String?
+    private let files = SmallFile.Cache()
+    private let permissions = Mutex(Permissions())
+    /// Why the node does not use the current content of its files.
+    private let problem = Mutex<String?>(nil)
+
+    /// Returns `nil` if the node has no certificates. Reads no file.
+    init?(_ configuration: DqliteNodeConfiguration) {
+        guard let tls = configuration.tls else { return nil }
+        self.credentials = TLSCredentials(tls, peerProtocol: ClientHello.peerProtocol(from: configuration.ownAddress))
+        (self.mode, self.permissionsFile) = (configuration.tlsMode, configuration.permissionsFile)
+    }
+
+    /// Whether a list says what each client may do.
+    var hasPermissions: Bool { self.permissionsFile != nil }
+
+    func right(of client: String, for database: String?) -> Right {
+        self.permissions.withLock { $0.right(of: client, for: database) }
+    }
+
+    /// Reads the files for the first time. Blocks on disk I/O.
+    func load(_ configuration: DqliteNodeConfiguration) throws(DqliteNodeError) {
+        let own: TLSCertificate
+        do { own = try self.credentials.reload().own } catch {
+            throw DqliteNodeError(.invalidConfiguration, "\(error)")
+        }
+        if !own.isNode, configuration.requiresTLS, configuration.secret == nil, !configuration.seeds.isEmpty {
+            throw DqliteNodeError(
+                .invalidConfiguration,
+                "the certificate \(own.label) is not marked as a node's, so the other nodes would reject it; add "
+                    + "OU=\(TLSCertificate.nodeUnit) to its subject, or set the same secret on all nodes "
+                    + "(--secret-file or DQLITE_SECRET)")
+        }
+        if let permissions = try self.readPermissions() { self.permissions.withLock { $0 = permissions } }
+    }
+
+    private func readPermissions() throws(DqliteNodeError) -> Permissions? {
+        guard let path = self.permissionsFile else { return nil }
+        let permissions = try Permissions(lines: try TextFile.lines(of: path, from: self.files, isRepeated: true))
+        if let own = self.credentials.current?.own, !own.isNode,
+            permissions.right(of: own.name, for: nil) != .administer
+        {
+            throw DqliteNodeError(
+                .invalidConfiguration,
+                "\(path) must let every node administer, because their certificates lack "
+                    + "OU=\(TLSCertificate.nodeUnit); add the line: \(own.label) administer")
+        }
+        return permissions
+    }
+
+    /// Adds the state of the certificates to the report of the node.
+    func describe(in report: inout NodeReport) {
+        report.tlsMode = "\(self.mode)"
+        report.certificateExpiry = UInt64(max(1, self.credentials.current?.firstToExpire.end ?? 0))
+        report.securityWarning = [self.expiryWarning, self.credentials.current?.distrust, self.problem.withLock { $0 }]
+            .compactMap(\.self)
+            .joined(separator: "; ")
+    }
+
+    private var expiryWarning: String? {
+        guard let first = self.credentials.current?.firstToExpire, first.expiresSoon else { return nil }
+        return "the certificate \(first.label) \(first.expiry)"
+    }
+
+    /// Applies changes of the files, and warns before a certificate expires. Runs until the task is canceled.
+    ///
+    /// A file that is being written can be incomplete. So a list of permissions and a problem count only after two
+    /// equal readings.
+    func watch(logger: Logger) async throws {
+        var context = self.credentials.current
+        var last: (permissions: Permissions?, problem: String?)
+        var warned: (text: String, time: ContinuousClock.Instant)?
+        if let reason = context?.distrust {
+            logger.warning("Other nodes will reject the certificate of this node", metadata: ["reason": "\(reason)"])
+        }
+        while true {
+            if let text = self.expiryWarning, text != warned?.text || warned?.time ?? .now < .now - Self.warningInterval
+            {
+                warned = (text, .now)
+                let hasExpired = context?.firstToExpire.secondsLeft ?? 0 < 0
+                logger.log(
+                    level: hasExpired ? .error : .warning,
+                    "A certificate of this node \(hasExpired ? "has expired" : "expires soon"); renew it",
+                    metadata: ["reason": "\(text)"])
+            }
+            try await Task.sleep(for: Self.interval)
+            let reading = try await DqliteNode.blocking { self.read() }
+            if let current = self.credentials.current, current !== context {
+                context = current
+                logger.notice("Loaded new certificates", metadata: ["certificate": "\(current.own.expiry)"])
+            }
+            if let permissions = reading.permissions, permissions == last.permissions,
+                self.permissions.withLock({ exchange(&$0, with: permissions) }) != permissions
+            {
+                logger.notice("Loaded new permissions")
+            }
+            if reading.problem == last.problem,
+                self.problem.withLock({ exchange(&$0, with: reading.problem) }) != reading.problem,
+                let problem = reading.problem
+            {
+                logger.error(
+                    "Cannot use a changed file; keeping its earlier content", metadata: ["error": "\(problem)"])
+            }
+            last = reading
+        }
+    }
+
+    private func read() -> (permissions: Permissions?, problem: String?) {
+        var (permissions, problem): (Permissions?, String?)
+        do { try self.credentials.reload() } catch { problem = "\(error)" }
+        do { permissions = try self.readPermissions() } catch { problem = "\(error)" }
+        return (permissions, problem)
+    }
+
+    // A program may log its whole configuration.
+    var customMirror: Mirror { Mirror(self, children: []) }
+}

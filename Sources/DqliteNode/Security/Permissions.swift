@@ -1,0 +1,91 @@
+/// The right of a client. Each right includes the earlier ones.
+enum Right: Comparable, Sendable {
+    /// Find the leader, and manage the client's own connection. Every client of the authority may do this.
+    case connect
+    /// See the members and their state. Every client in the list may do this.
+    case observe
+    case read
+    /// Change a database, create it, and delete it.
+    case write
+    /// Write every database, and change the cluster.
+    case administer
+}
+
+/// A list that grants rights to clients. Its lines have the form `CLIENT RIGHT [DATABASE…]`.
+struct Permissions: Equatable, Sendable {
+    private struct Grant: Equatable {
+        var right: Right
+        /// The name of a database, or the beginning of names. Names are compared as bytes, because `String` considers
+        /// different forms of the same letter equal.
+        var database: [UInt8] = []
+        var isPrefix = true
+    }
+
+    private var grants: [[UInt8]: [Grant]] = [:]
+
+    init() {}
+
+    init(lines: [TextFile.Line]) throws(DqliteNodeError) {
+        for line in lines {
+            let words = try Self.words(of: line)
+            let right: Right
+            switch words.dropFirst().first?.text.lowercased() {
+            case "read": right = .read
+            case "write": right = .write
+            case "administer", "admin": right = .administer
+            default:
+                throw line.error(
+                    "expected CLIENT read DATABASE…, CLIENT write DATABASE…, or CLIENT administer; put a name that "
+                        + "contains spaces in quotes")
+            }
+            guard !words[0].text.isEmpty, words[0].isQuoted || !words[0].text.contains("*") else {
+                throw line.error("the name of a client can neither be empty nor contain a wildcard")
+            }
+            let databases = words.dropFirst(2)
+            guard databases.isEmpty == (right == .administer) else {
+                throw line.error(
+                    databases.isEmpty
+                        ? "name the databases, or write * for all" : "administer applies to all databases; name none")
+            }
+            var grants = databases.isEmpty ? [Grant(right: right)] : []
+            for word in databases {
+                let isPrefix = !word.isQuoted && word.text.hasSuffix("*")
+                let name = word.text.dropLast(isPrefix ? 1 : 0)
+                guard word.isQuoted || !name.contains("*") else {
+                    throw line.error("* can only end the name of a database")
+                }
+                grants.append(Grant(right: right, database: Array(name.utf8), isPrefix: isPrefix))
+            }
+            self.grants[Array(words[0].text.utf8), default: []] += grants
+        }
+    }
+
+    /// Splits a line at spaces and commas that are not in quotes, and drops its comment.
+    private static func words(of line: TextFile.Line) throws(DqliteNodeError) -> [(text: Substring, isQuoted: Bool)] {
+        func isSeparator(_ character: Character) -> Bool { character.isWhitespace || character == "," }
+        var (rest, words) = (line.text, [(text: Substring, isQuoted: Bool)]())
+        while true {
+            rest = rest.drop(while: isSeparator)
+            guard let first = rest.first, first != "#" else { return words }
+            let isQuoted = first == "\"" || first == "'"
+            let text = isQuoted ? rest.dropFirst().prefix { $0 != first } : rest.prefix { !isSeparator($0) }
+            rest = rest[text.endIndex...]
+            if isQuoted, rest.popFirst() == nil || rest.first.map(isSeparator) == false {
+                throw line.error("a quote is not closed, or text follows it")
+            }
+            words.append((text, isQuoted))
+        }
+    }
+
+    /// Returns the highest right that a client has for a database, or without one.
+    func right(of client: String, for database: String?) -> Right {
+        guard let grants = self.grants[Array(client.utf8)] else { return .connect }
+        return grants.reduce(.observe) { best, grant in
+            let applies =
+                database.map {
+                    grant.isPrefix ? $0.utf8.starts(with: grant.database) : $0.utf8.elementsEqual(grant.database)
+                }
+            return applies == true || grant.right == .administer ? max(best, grant.right) : best
+        }
+    }
+}
