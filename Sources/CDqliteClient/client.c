@@ -49,6 +49,7 @@ void dqlite_client_close(dqlite_client *client) {
 
 void dqlc_release(dqlite_client *client) {
     if (--client->references > 0) return;
+    if (client->transport.release) client->transport.release(client->transport.context);
     free(client->database);
     free(client);
 }
@@ -60,6 +61,9 @@ void dqlc_disconnect(dqlite_client *client) {
 
 int dqlc_enter(dqlite_client *client) {
     if (!client->is_open) return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the client is not open");
+    if (client->lacks_tls) {
+        return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "dqlite_client_set_tls() has failed for this client");
+    }
     if (client->reader) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE,
@@ -94,6 +98,8 @@ int dqlite_client_set_transport(
     if (client->link) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the client is connected; set the transport first");
     }
-    client->transport = (struct dqlc_transport){context, open, read, write, close};
+    if (client->transport.release) client->transport.release(client->transport.context);
+    client->transport = (struct dqlc_transport){context, open, read, write, close, NULL, NULL};
+    client->lacks_tls = false;
     return DQLITE_CLIENT_OK;
 }

@@ -105,6 +105,9 @@ struct dqlc_transport {
     dqlite_client_read_hook *read;
     dqlite_client_write_hook *write;
     dqlite_client_close_hook *close;
+    // Only the library's own transport has these. They describe why a stream has failed, and free the context.
+    const char *(*problem)(const void *stream);
+    void (*release)(void *context);
 };
 
 // A connected socket. Without a transport, `stream` is NULL.
@@ -202,6 +205,8 @@ struct dqlite_client {
     char hint[DQLC_ADDRESS_SIZE];
     int64_t options[DQLC_OPTION_COUNT];
     struct dqlc_transport transport;
+    // Whether the program has asked for TLS, and that has failed.
+    bool lacks_tls;
     // The connection to the leader, or NULL. If it is NULL in a transaction, the transaction is lost.
     struct dqlc_link *link;
     struct dqlc_call call;

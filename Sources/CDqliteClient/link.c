@@ -182,6 +182,9 @@ int dqlc_link_advance(struct dqlc_link *link, Dqlite__Response **response, struc
         return decode(link, response, error);
     }
     if (link->read_events && is_writable) return DQLC_AGAIN;
+    const struct dqlc_stream *stream = &link->stream;
+    const char *problem = stream->transport->problem ? stream->transport->problem(stream->stream) : "";
+    if (*problem) return dqlc_fail(error, DQLITE_CLIENT_CONNECTION_LOST, "%s", problem);
     return dqlc_fail(
         error, DQLITE_CLIENT_CONNECTION_LOST, count == 0 ? "the node closed the connection" : "the connection broke");
 }

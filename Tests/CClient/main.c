@@ -69,8 +69,10 @@ int main(int argc, char **argv) {
         test_statements(argv[2]);
     } else if (argc == 3 && strcmp(argv[1], "failover") == 0) {
         test_failover(argv[2]);
+    } else if (argc == 8 && strcmp(argv[1], "tls") == 0) {
+        try_tls(argv + 2);
     } else {
-        fputs("usage: tests mocks | statements ADDRESSES | failover ADDRESSES\n", stderr);
+        fputs("usage: tests mocks | statements ADDRESSES | failover ADDRESSES | tls ARGUMENT...\n", stderr);
         return 2;
     }
     // A thread that has looked up a name may still be closing its socket.

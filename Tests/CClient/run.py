@@ -64,7 +64,8 @@ def test_with_sanitizers(dqlite):
     run("clang", "-fuse-ld=lld", "-g", "-O1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all",
         "-pthread", *WARNINGS, "-Wl,--wrap=clock_gettime,--wrap=poll,--wrap=sched_yield",
         f"-I{CLIENT}/include", f"-I{BINDINGS}/include", *CLIENT.glob("*.c"), *HERE.glob("*.c"),
-        *(BINDINGS / f"{name}.pb-c.c" for name in ["client", "envelope", "value"]), "-lprotobuf-c", "-o", "tests")
+        *(BINDINGS / f"{name}.pb-c.c" for name in ["client", "envelope", "value"]), "-lprotobuf-c",
+        "-DDQLITE_CLIENT_OPENSSL", "-lssl", "-lcrypto", "-o", "tests")
     run("./tests", "mocks")
     with Cluster(dqlite, *CALM) as cluster:
         run("./tests", "statements", cluster.members)
@@ -73,6 +74,43 @@ def test_with_sanitizers(dqlite):
             {"kill": cluster.kill, "start": cluster.start}[verb](address)
             tests.stdin.write("\n")
         expect(tests.wait(), 0)
+
+
+def test_tls(dqlite):
+    print("TLS")
+    run(dqlite, "certificates", "tls", "--nodes", "127.0.0.1,localhost", "--client", "shop,reader")
+    run(dqlite, "certificates", "tls", "--nodes", "localhost", "--node-name", "named")
+    run(dqlite, "certificates", "other", "--client", "shop")
+    pathlib.Path("permissions").write_text("shop write shop\nreader read shop\n")
+
+    def check(expected, address, client="tls/shop", ca="tls/ca.crt", name=""):
+        limit = "120000" if expected in ["success", "not authorized"] else "1500"
+        output = run("./tests", "tls", address, f"{client}.crt", f"{client}.key", ca, name, limit)
+        assert expected in output, f"expected {expected!r}, but got {output!r}"
+
+    def flags(name):
+        return [f"--tls-certificate=tls/{name}.crt", f"--tls-key=tls/{name}.key", "--tls-ca=tls/ca.crt", *CALM]
+
+    with Cluster(dqlite, *flags("named"), "--permissions=permissions", size=2) as cluster:
+        # The follower names the leader by an address that the certificate lacks.
+        follower = cluster.addresses[1].replace("127.0.0.1", "localhost")
+        check("success", follower)
+        check("success", cluster.members, name="localhost")
+        check("wrong name", cluster.members)
+        check("not authorized", follower, client="tls/reader")
+        check("from another authority", cluster.members, ca="other/ca.crt")
+        check("unknown ca", cluster.members, client="other/shop", name="localhost")
+        check("cannot use missing.crt", follower, client="missing")
+    with Cluster(dqlite, size=1) as cluster:
+        check("does not use TLS", cluster.members)
+    with Cluster(dqlite, *flags("node")) as cluster:
+        print("secure.go")
+        run("go", "build", "-o", "secure", example("secure.go", cluster),
+            GO111MODULE="off", GOFLAGS="", GOPATH="/usr/share/gocode")
+        expect(run("./secure"), "1\n")
+    run("make", "-s", "-C", ROOT, "install-c", f"PREFIX={os.getcwd()}/with-tls", "TLS=openssl",
+        CFLAGS=" ".join(["-O2", "-Wpedantic", "-Wconversion", "-Wshadow", *WARNINGS]), PATH="/usr/bin:/bin")
+    assert "libssl.so" in run("readelf", "-d", "with-tls/lib/libdqlite-client.so")
 
 
 def test_installation():
@@ -149,12 +187,14 @@ def test_other_languages(dqlite, python):
 def main():
     sys.stdout.reconfigure(line_buffering=True)
     dqlite, *python = map(os.path.abspath, sys.argv[1:])
+    with_tls = os.path.abspath(os.environ.get("PROGRAM_WITH_TLS", dqlite))
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
         if python:
             test_other_languages(dqlite, python[0])
         else:
             test_with_sanitizers(dqlite)
+            test_tls(with_tls)
             test_examples(dqlite, test_installation())
 
 

@@ -33,5 +33,7 @@ void test_mocks(void);
 void test_polling(void);
 void test_statements(const char *addresses);
 void test_failover(const char *addresses);
+// The arguments are the addresses, the three files, the name or an empty string, and a time limit in milliseconds.
+void try_tls(char **arguments);
 
 #endif

@@ -274,10 +274,21 @@ DQLITE_CLIENT_API int dqlite_client_members_role(const dqlite_client_members *me
 // valid until the next call that needs the node.
 DQLITE_CLIENT_API const char *dqlite_client_leader_address(const dqlite_client *client);
 
+// MARK: TLS
+
+// Encrypts all connections with OpenSSL, and verifies the nodes. The library must be built with TLS=openssl. Call this
+// before the client connects. If it fails, the client refuses all calls instead of using plain text.
+//
+// `certificate`, `key`, and `ca` are the paths of PEM files. New connections use their current content. If
+// `server_name` is NULL, a node's certificate must have the host of its address. For an address that the client has
+// learned from the cluster, the host of any address that you passed to dqlite_client_open() is enough.
+DQLITE_CLIENT_API int dqlite_client_set_tls(
+    dqlite_client *client, const char *certificate, const char *key, const char *ca, const char *server_name);
+
 // MARK: Transports
 //
-// A transport wraps each connection, for example in TLS. The library connects the socket, waits for it, and closes it.
-// The hooks run on the calling thread with SIGPIPE suppressed. They must not block or call this library.
+// A transport wraps each connection, instead of TLS with OpenSSL. The library connects the socket, waits for it, and
+// closes it. The hooks run on the calling thread with SIGPIPE suppressed. They must not block or call this library.
 
 // Results of the hooks for reading and writing, in addition to a number of bytes.
 enum {
