@@ -30,6 +30,11 @@ final class Cluster {
     static func start(
         _ implementation: Implementation, nodes count: Int, in directory: URL, group: MultiThreadedEventLoopGroup
     ) async throws -> Cluster {
+        if implementation == .encrypted {
+            let folder = directory.appending(path: "tls").path(percentEncoded: false)
+            try Process.run(implementation.executable, arguments: ["certificates", folder, "--nodes", "127.0.0.1"])
+                .waitUntilExit()
+        }
         let ports = (0..<count).map { _ in LoopbackPort.unassigned() }
         let first = "127.0.0.1:\(ports[0])"
         let nodes = ports.enumerated().map { index, port in
@@ -113,16 +118,23 @@ final class Cluster {
 
     /// Connects to the leader with the dqlite encoding, which both implementations support.
     func connect() async throws -> DqliteConnection {
-        try await Self.connect(to: try await self.leader().port, group: self.group)
+        try await Self.connect(to: try await self.leader().port, tls: self.tls, group: self.group)
+    }
+
+    /// The certificates for clients, or `nil` if they use plain text.
+    var tls: DqliteTLSConfiguration? {
+        guard self.implementation == .encrypted else { return nil }
+        return Implementation.certificates(in: self.nodes[0].dataDirectory.deletingLastPathComponent())
     }
 
     static let database = "benchmark.db"
 
     static func connect(
-        to port: Int, database: String = Cluster.database, group: MultiThreadedEventLoopGroup
+        to port: Int, database: String = Cluster.database, tls: DqliteTLSConfiguration? = nil,
+        group: MultiThreadedEventLoopGroup
     ) async throws -> DqliteConnection {
         var configuration = DqliteConnectionConfiguration(encoding: .dqlite)
-        configuration.callTimeout = .seconds(30)
+        (configuration.callTimeout, configuration.tls) = (.seconds(30), tls)
         return try await DqliteConnection.connect(
             to: .hostname("127.0.0.1", port: port), database: database, configuration: configuration,
             eventLoopGroup: group, logger: Logger(label: "cluster-benchmark"))

@@ -1,10 +1,13 @@
 import ArgumentParser
+import DqliteClient
 import Foundation
 import NodeProcess
 
 /// An implementation of dqlite.
 enum Implementation: String, CaseIterable, ExpressibleByArgument, Sendable {
     case ours
+    /// Our program with the certificates in the folder `tls` beside its data directory.
+    case encrypted
     /// C dqlite, as packaged by Debian.
     case c
     /// An earlier release of this project, whose program is named by the variable RELEASED_DQLITE.
@@ -12,7 +15,7 @@ enum Implementation: String, CaseIterable, ExpressibleByArgument, Sendable {
 
     var executable: URL {
         switch self {
-        case .ours: ServerProcess.binaries.appending(path: "dqlite")
+        case .ours, .encrypted: ServerProcess.binaries.appending(path: "dqlite")
         case .c: ServerProcess.binaries.appending(path: "c-dqlite-node")
         case .release: URL(filePath: ProcessInfo.processInfo.environment["RELEASED_DQLITE"] ?? "dqlite")
         }
@@ -25,8 +28,19 @@ enum Implementation: String, CaseIterable, ExpressibleByArgument, Sendable {
         case .ours, .release:
             return ["node", "--id", "\(id)", "--address", address, "--data-dir", path]
                 + (first.map { ["--join", $0] } ?? [])
+        case .encrypted:
+            let tls = Self.certificates(in: directory.deletingLastPathComponent())
+            return Self.ours.arguments(id: id, address: address, directory: directory, first: first)
+                + ["--tls-certificate", tls.certificate, "--tls-key", tls.key, "--tls-ca", tls.ca]
+                // The benchmark's requests about the members use plain text.
+                + ["--tls-mode", "use"]
         case .c: return ["\(id)", address, path]
         }
+    }
+
+    static func certificates(in directory: URL) -> DqliteTLSConfiguration {
+        let folder = directory.appending(path: "tls/").path(percentEncoded: false)
+        return DqliteTLSConfiguration(certificate: folder + "node.crt", key: folder + "node.key", ca: folder + "ca.crt")
     }
 
     /// Whether a node that is started with the address of a member joins the cluster automatically.

@@ -16,7 +16,8 @@ struct ReleaseCommand: AsyncParsableCommand {
 
     @Option(help: "Number of rounds. The table shows medians.") var rounds = 9
     @Option(help: "Length of a round of inserts or selects in seconds.") var seconds = 1.0
-    @Option(help: "Size of the large database in megabytes.") var megabytes = 5000
+    @Option(help: "Size of the large database in megabytes, or 0 for none.") var megabytes = 5000
+    @Flag(help: "Compare inserts and selects with and without TLS instead, both with today's program.") var tls = false
 
     func run() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -24,13 +25,16 @@ struct ReleaseCommand: AsyncParsableCommand {
         defer { try? FileManager.default.removeItem(at: directory) }
         Cleanup.shared.handleSignals(removing: directory)
         printLine(Machine.description(of: directory) + ", " + Machine.date)
+        let (first, second) = self.tls ? ("TLS", "plain") : ("today", "release")
         var table = Table([
-            .init(title: "measurement", width: 44, isLeft: true), .init(title: "today", width: 9),
-            .init(title: "release", width: 9), .init(title: "today / release", width: 15),
+            .init(title: "measurement", width: 44, isLeft: true), .init(title: first, width: 9),
+            .init(title: second, width: 9), .init(title: "\(first) / \(second)", width: 15),
         ])
         table.showTitles()
         try await self.withClusters(of: 3, in: directory, group) { try await self.compareLoad($0, group, &table) }
-        try await self.withClusters(of: 1, in: directory, group) { try await self.compareLargeDatabase($0, &table) }
+        if !self.tls, self.megabytes > 0 {
+            try await self.withClusters(of: 1, in: directory, group) { try await self.compareLargeDatabase($0, &table) }
+        }
         try await group.shutdownGracefully()
     }
 
@@ -41,7 +45,7 @@ struct ReleaseCommand: AsyncParsableCommand {
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         var clusters: [Cluster] = []
         defer { for cluster in clusters { cluster.stop() } }
-        for implementation in [Implementation.ours, .release] {
+        for implementation in self.tls ? [Implementation.encrypted, .ours] : [.ours, .release] {
             clusters.append(try await Cluster.start(implementation, nodes: nodes, in: folder, group: group))
         }
         try await body(clusters)

@@ -51,7 +51,7 @@ struct Convergence {
 
     private func dump(_ database: String, of node: TortureNode) async throws -> [DqliteFile] {
         // The protobuf encoding limits a dump to 64 MiB.
-        var configuration = DqliteConnectionConfiguration(encoding: .dqlite)
+        var configuration = Certificates.connection(.dqlite)
         configuration.maximumFrameSize = 1 << 30
         configuration.callTimeout = .seconds(30)
         let connection = try await DqliteConnection.connect(

@@ -104,7 +104,9 @@ extension FaultInjector {
         await withTaskGroup(of: String?.self) { group in
             group.addTask {
                 do {
-                    let problems = try await ClusterVerification(members: self.nodes.map(\.address)).problems
+                    let problems = try await ClusterVerification(
+                        members: self.nodes.map(\.address), tls: Certificates.current
+                    ).problems
                     return problems.isEmpty ? nil : problems.joined(separator: "; ")
                 } catch {
                     return "\(error)"

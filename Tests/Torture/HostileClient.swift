@@ -102,7 +102,7 @@ struct HostileClient: Sendable {
                     group.addTask {
                         try? await DqliteConnection.withConnection(
                             to: .hostname("127.0.0.1", port: port), database: Self.database,
-                            logger: Logger(label: "hostile")
+                            configuration: Certificates.connection(), logger: Logger(label: "hostile")
                         ) { connection in
                             _ = try await connection.query(
                                 DqliteQuery(unsafeSQL: Self.endless), options: .init(timeout: .seconds(2))

@@ -98,6 +98,7 @@ struct NodeWithClients: AsyncParsableCommand {
             address: .hostname("127.0.0.1", port: settings.port), dataDirectory: settings.dataDirectory)
         configuration.node.id = UInt64(settings.node + 1)
         configuration.node.advertisedAddress = .hostname("127.0.0.1", port: settings.members[settings.node])
+        configuration.node.tls = Certificates.current
         configuration.node.storage.maximumLogSize = 256 << 20
         configuration.node.storage.logSegmentSize = 1 << 20
         return configuration

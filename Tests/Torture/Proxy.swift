@@ -1,4 +1,5 @@
 import DqliteFraming
+import DqliteNode
 import NIOCore
 import NIOPosix
 import TortureChecks
@@ -22,6 +23,7 @@ struct Proxy: Sendable {
             .bind(host: "127.0.0.1", port: 0).get()
         self.listener = listener
         self.port = listener.localAddress!.port!
+        routes.add(node, at: "127.0.0.1:\(self.port)")
     }
 
     func close() async { try? await self.listener.close() }
@@ -66,7 +68,12 @@ final class ProxyHandler: ChannelInboundHandler {
     /// The sender according to the first bytes, or `nil` if more bytes are needed.
     private var endpoint: Route.Endpoint? {
         var words = ByteBuffer()
-        for (_, bytes) in self.queue where words.readableBytes < 32 { words.writeImmutableBuffer(bytes) }
+        for (_, bytes) in self.queue where words.readableBytes < 16 << 10 { words.writeImmutableBuffer(bytes) }
+        // With TLS, a node announces its address in the first record.
+        if words.readableBytesView.first.map(ClientHello.begins) == true {
+            guard ClientHello.isComplete(words) else { return nil }
+            return ClientHello.peer(in: words).flatMap(self.routes.node).map { .node($0) } ?? .clients
+        }
         // A connection from another node starts with this word, and its fourth word is the node's ID.
         let preface = withUnsafeBytes(of: Preface.raft.littleEndian) { Array($0) }
         guard preface.starts(with: words.readableBytesView.prefix(8)) else { return .clients }

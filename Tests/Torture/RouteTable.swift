@@ -15,10 +15,14 @@ final class RouteTable: Sendable {
         var cuts: [Int: (routes: Set<Route>, effect: Partition.Effect)] = [:]
         var delays: [Int: (routes: Set<Route>, by: Duration)] = [:]
         var lastNumber = 0
+        var nodes: [String: Int] = [:]
         var listeners: [ObjectIdentifier: @Sendable () -> Void] = [:]
     }
 
     private let state = Mutex(State())
+
+    func add(_ node: Int, at address: String) { self.state.withLock { $0.nodes[address] = node } }
+    func node(at address: String) -> Int? { self.state.withLock { $0.nodes[address] } }
 
     func condition(of route: Route) -> Condition {
         self.state.withLock { state in

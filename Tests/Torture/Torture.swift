@@ -31,6 +31,7 @@ struct Torture: AsyncParsableCommand {
         transform: { try Self.list($0, of: "way") as Set<Damage.Way> })
     var damage = Set(Damage.Way.allCases)
     @Flag(help: "Omit the client that tries to stall, crash, or fill the nodes.") var withoutHostileClient = false
+    @Flag(help: "Encrypt all connections.") var tls = false
     @Option(help: "The folder for the history of a failed run.") var output = "."
     @Flag(help: "Print each fault.") var verbose = false
     @Option(help: "The lowest level of the nodes' log messages; see `dqlite node --help`.") var logLevel = "notice"
@@ -87,7 +88,7 @@ struct Torture: AsyncParsableCommand {
         return "scripts/torture --minutes \(self.minutes) --seed \(self.seed) --nodes \(self.nodes) "
             + "--clients \(self.clients) --faults \(names.isEmpty ? "none" : names)"
             + (ways == Damage.Way.allCases ? "" : " --damage \(Self.names(ways))")
-            + (self.withoutHostileClient ? " --without-hostile-client" : "")
+            + (self.withoutHostileClient ? " --without-hostile-client" : "") + (self.tls ? " --tls" : "")
     }
 
     func run() async throws {
@@ -96,6 +97,7 @@ struct Torture: AsyncParsableCommand {
         if self.plantDefect { setenv("DQLITE_PLANTED_DEFECT", "skips-verification", 1) }
         let directory = FileManager.default.temporaryDirectory.appending(path: "torture-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+        if self.tls { try await Certificates.create(in: directory) }
         let run = try TortureRun(
             settings: .init(
                 duration: .seconds(self.minutes * 60), seed: self.seed, nodes: self.nodes, clients: self.clients,

@@ -80,7 +80,7 @@ struct TortureRun {
     ) -> DqliteClientConfiguration {
         var configuration = DqliteClientConfiguration(
             seeds: nodes.map { .hostname("127.0.0.1", port: $0.proxy.port) }, database: database)
-        configuration.connection.encoding = encoding
+        configuration.connection = Certificates.connection(encoding)
         return configuration
     }
 
