@@ -232,6 +232,51 @@ void   dqlite__writes_command__free_unpacked
   assert(message->base.descriptor == &dqlite__writes_command__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__part_command__init
+                     (Dqlite__PartCommand         *message)
+{
+  static const Dqlite__PartCommand init_value = DQLITE__PART_COMMAND__INIT;
+  *message = init_value;
+}
+size_t dqlite__part_command__get_packed_size
+                     (const Dqlite__PartCommand *message)
+{
+  assert(message->base.descriptor == &dqlite__part_command__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__part_command__pack
+                     (const Dqlite__PartCommand *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__part_command__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__part_command__pack_to_buffer
+                     (const Dqlite__PartCommand *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__part_command__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__PartCommand *
+       dqlite__part_command__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__PartCommand *)
+     protobuf_c_message_unpack (&dqlite__part_command__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__part_command__free_unpacked
+                     (Dqlite__PartCommand *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__part_command__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__receipts__init
                      (Dqlite__Receipts         *message)
 {
@@ -614,6 +659,70 @@ const ProtobufCMessageDescriptor dqlite__writes_command__descriptor =
   dqlite__writes_command__field_indices_by_name,
   1,  dqlite__writes_command__number_ranges,
   (ProtobufCMessageInit) dqlite__writes_command__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__part_command__field_descriptors[3] =
+{
+  {
+    "position",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__PartCommand, position),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "part_count",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__PartCommand, part_count),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "command",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__PartCommand, command),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__part_command__field_indices_by_name[] = {
+  2,   /* field[2] = command */
+  1,   /* field[1] = part_count */
+  0,   /* field[0] = position */
+};
+static const ProtobufCIntRange dqlite__part_command__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor dqlite__part_command__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.PartCommand",
+  "PartCommand",
+  "Dqlite__PartCommand",
+  "dqlite",
+  sizeof(Dqlite__PartCommand),
+  3,
+  dqlite__part_command__field_descriptors,
+  dqlite__part_command__field_indices_by_name,
+  1,  dqlite__part_command__number_ranges,
+  (ProtobufCMessageInit) dqlite__part_command__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__receipts__field_descriptors[1] =

@@ -32,6 +32,7 @@ void rp_batch_release(rp_batch *batch) {
     if (batch == NULL) return;
     if (atomic_fetch_sub_explicit(&batch->references, 1, memory_order_acq_rel) != 1) return;
     for (uint32_t i = 0; i < batch->count; i++) rp_page_release(batch->pages[i].page);
+    rp_spill_release(batch->spill);
     atomic_fetch_sub(&batch->database->batches, 1);
     free(batch->pages);
     free(batch->slots);
@@ -125,6 +126,8 @@ void rp_capture(rp_main_file *file) {
     // Free frames that were spilled and rolled back. Do not do this earlier, because a transaction remains open if its
     // COMMIT fails with SQLITE_BUSY.
     rp_view_truncate(overlay, mxFrame);
+    rp_spill_release(overlay->spill);
+    overlay->spill = NULL;
     pthread_mutex_unlock(&database->overlay_mutex);
 }
 
@@ -153,10 +156,10 @@ rp_batch *rp_cut(rp_database *database) {
     rp_batch *batch = database->uncut;
     if (batch != NULL) {
         database->uncut = NULL;
-        drop_pages_beyond_size(batch);
-        qsort(batch->pages, batch->count, sizeof *batch->pages, by_number);
         free(batch->slots);
         batch->slots = NULL;
+        drop_pages_beyond_size(batch);
+        qsort(batch->pages, batch->count, sizeof *batch->pages, by_number);
         batch->is_in_flight = true;
         *database->last_in_flight = retain(batch);
         database->last_in_flight = &batch->next;
@@ -186,6 +189,62 @@ uint64_t rp_batch_last_sequence(const rp_batch *batch) { return batch->last_sequ
 uint32_t rp_batch_transactions(const rp_batch *batch) { return batch->transactions; }
 uint64_t rp_batch_term(const rp_batch *batch) { return batch->term; }
 
-rp_page_image rp_batch_page(const rp_batch *batch, uint32_t position) {
-    return (rp_page_image){.number = batch->pages[position].pgno, .bytes = batch->pages[position].page->bytes};
+uint32_t rp_batch_number(const rp_batch *batch, uint32_t position) { return batch->pages[position].pgno; }
+
+int rp_batch_read(const rp_batch *batch, uint32_t position, void *bytes) {
+    return rp_page_read(batch->pages[position].page, bytes);
+}
+
+// MARK: Parts
+
+#define LONGEST_RUN 64
+
+rp_batch *rp_batch_begin(rp_database *database) { return create(database, 0); }
+
+// Appends at least one of `count` pages. Images that follow each other in memory share one write to the spill file.
+static int add_run(rp_batch *batch, uint32_t count, const rp_page_image *pages, bool may_spill) {
+    rp_page *made[LONGEST_RUN];
+    const uint8_t *bytes = pages[0].bytes;
+    uint32_t run = 1;
+    if (may_spill && batch->count >= batch->database->memory_pages && pages[0].number != 1) {
+        while (run < count && run < LONGEST_RUN && pages[run].number != 1 &&
+               (uintptr_t)pages[run].bytes == (uintptr_t)bytes + run * RP_PAGE_SIZE) {
+            run++;
+        }
+        int rc = rp_page_spill(batch->database, &batch->spill, bytes, run, made);
+        if (rc != SQLITE_OK) return rc;
+    } else {
+        made[0] = rp_page_create(&batch->database->live_pages);
+        if (made[0] == NULL) return SQLITE_NOMEM;
+        memcpy(made[0]->bytes, bytes, RP_PAGE_SIZE);
+    }
+    for (uint32_t i = 0; i < run; i++) {
+        batch->pages[batch->count++] = (rp_batch_page_entry){.pgno = pages[i].number, .page = made[i]};
+    }
+    return SQLITE_OK;
+}
+
+int rp_batch_add(rp_batch *batch, uint32_t count, const rp_page_image *pages, bool may_spill) {
+    uint32_t before = batch->count, nPage = batch->nPage;
+    if (count > MAXIMUM_FRAMES - before) return SQLITE_CORRUPT;
+    for (uint32_t i = 0; i < count; i++) {
+        if (pages[i].number == 0 || pages[i].number == LOCK_BYTE_PAGE) return SQLITE_CORRUPT;
+        if (pages[i].number != 1) continue;
+        nPage = get4byte((const uint8_t *)pages[i].bytes + 28);
+        if (nPage == 0) return SQLITE_CORRUPT;
+    }
+    if (before + count > batch->capacity) {
+        uint32_t capacity = before + before / 2 + count;
+        rp_batch_page_entry *entries = realloc(batch->pages, capacity * sizeof *entries);
+        if (entries == NULL) return SQLITE_NOMEM;
+        batch->pages = entries;
+        batch->capacity = capacity;
+    }
+    int rc = SQLITE_OK;
+    for (uint32_t done = 0; rc == SQLITE_OK && done < count; done = batch->count - before) {
+        rc = add_run(batch, count - done, pages + done, may_spill);
+    }
+    if (rc == SQLITE_OK) batch->nPage = nPage;
+    while (rc != SQLITE_OK && batch->count > before) rp_page_release(batch->pages[--batch->count].page);
+    return rc;
 }

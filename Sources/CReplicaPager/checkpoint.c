@@ -86,6 +86,9 @@ static int by_page_and_frame(const void *a, const void *b) {
     return x < y ? -1 : x > y;
 }
 
+// The number of pages after which the file is synced. One sync of gigabytes would stall the log on the same disk.
+#define SYNC_INTERVAL 8192
+
 // Copies the newest image of each page. Frames between nBackfill and the target do not change, and keep their pages,
 // until rp_backfill_end.
 static int copy_pages(rp_database *database, uint64_t *order, uint32_t nBackfill) {
@@ -97,15 +100,20 @@ static int copy_pages(rp_database *database, uint64_t *order, uint32_t nBackfill
         order[i] = (uint64_t)get4byte(rp_view_frame(view, frame)->header) << 32 | frame;
     }
     qsort(order, count, sizeof *order, by_page_and_frame);
-    for (uint32_t i = 0; i < count; i++) {
+    uint8_t image[RP_PAGE_SIZE];
+    for (uint32_t i = 0, written = 0; i < count; i++) {
         uint32_t pgno = (uint32_t)(order[i] >> 32), frame = (uint32_t)order[i];
         if (pgno > target.nPage) break;
         if (i + 1 < count && order[i + 1] >> 32 == pgno) continue;
         rp_page *page = atomic_load_explicit(&rp_view_frame(view, frame)->page, memory_order_acquire);
-        rp_checksums_set_stored(&database->checksums, pgno, CHANGING);
-        int rc = rp_file_write_page(&database->file, pgno, page->bytes);
+        int rc = page->slot > 0 ? rp_page_read(page, image) : SQLITE_OK;
         if (rc != SQLITE_OK) return rc;
-        rp_checksums_set_stored(&database->checksums, pgno, rp_page_checksum(page->bytes, pgno));
+        rp_checksums_set_stored(&database->checksums, pgno, CHANGING);
+        rc = rp_file_write_page(&database->file, pgno, page->slot > 0 ? image : page->bytes);
+        if (rc == SQLITE_OK && ++written % SYNC_INTERVAL == 0) rc = rp_file_sync(&database->file);
+        if (rc != SQLITE_OK) return rc;
+        uint32_t checksum = page->slot > 0 ? page->checksum : rp_page_checksum(page->bytes, pgno);
+        rp_checksums_set_stored(&database->checksums, pgno, checksum);
     }
     rp_checksums_set_stored_pages(&database->checksums, target.nPage);
     return SQLITE_OK;
@@ -189,6 +197,7 @@ int rp_reset(rp_database *database, uint32_t maximum_wait) {
         bool is_complete = !database->backfill.is_active && rp_wal_index_nBackfill(&view->index) == header.mxFrame;
         if (is_complete && try_lock_all_within(&view->index, slots, maximum_wait)) {
             rp_view_truncate(view, 0);
+            rp_view_trim(view, 0);
             rp_wal_index_reset_ckpt_info(&view->index, 0);
             rp_wal_index_publish(&view->index, 0, header.nPage);
             rp_wal_index_unlock_all(&view->index, slots);

@@ -75,9 +75,9 @@ void rp_checksums_apply(rp_database *database, rp_commit entry, uint32_t first_f
         rp_frame *frame = rp_view_frame(database->committed, i);
         uint32_t pgno = get4byte(frame->header);
         if (pgno > entry.nPage) continue;
-        const uint8_t *bytes = atomic_load_explicit(&frame->page, memory_order_relaxed)->bytes;
-        set_current(checksums, pgno, rp_page_checksum(bytes, pgno));
-        if (pgno == 1) checksums->is_blank = rp_header_is_blank(bytes);
+        const rp_page *page = atomic_load_explicit(&frame->page, memory_order_relaxed);
+        set_current(checksums, pgno, page->slot > 0 ? page->checksum : rp_page_checksum(page->bytes, pgno));
+        if (pgno == 1) checksums->is_blank = rp_header_is_blank(page->bytes); // it is never in a spill file
         // An interrupted checkpoint may have written any part of this page.
         if (entry.index <= checksums->intent) rp_checksums_set_stored(checksums, pgno, CHANGING);
     }

@@ -2,7 +2,6 @@
 // as a reader of SQLite does, but it needs no connection.
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "internal.h"
 
@@ -101,7 +100,8 @@ int rp_copy_read(const rp_copy *copy, uint32_t first, uint32_t count, void *byte
     for (uint32_t pgno = first; pgno < first + count; pgno++, to += RP_PAGE_SIZE) {
         const struct copied_page *found = newest(copy, pgno);
         if (found != NULL && found->page != NULL) {
-            memcpy(to, found->page->bytes, RP_PAGE_SIZE);
+            int rc = rp_page_read(found->page, to);
+            if (rc != SQLITE_OK) return rc;
             continue;
         }
         // A backfill writes only pages that the snapshot has in memory, so this page does not change.

@@ -70,15 +70,28 @@ static int system_fsync(void *context, int fd) {
     return fsync(fd);
 }
 
-static int write_error(int otherwise) {
-    return errno == ENOSPC || errno == EDQUOT ? SQLITE_FULL : otherwise;
+static _Thread_local bool disk_was_full;
+
+int rp_disk_full(void) {
+    disk_was_full = true;
+    return SQLITE_FULL;
+}
+
+bool rp_take_disk_full(void) {
+    bool was_full = disk_was_full;
+    disk_was_full = false;
+    return was_full;
+}
+
+int rp_write_error(int otherwise) {
+    return errno == ENOSPC || errno == EDQUOT || errno == EFBIG ? rp_disk_full() : otherwise;
 }
 
 static int write_all(rp_file *file, int fd, const uint8_t *bytes, size_t count, off_t offset) {
     while (count > 0) {
         ssize_t done = file->calls.pwrite(file->calls.context, fd, bytes, count, offset);
         if (done < 0 && errno == EINTR) continue;
-        if (done < 0) return write_error(SQLITE_IOERR_WRITE);
+        if (done < 0) return rp_write_error(SQLITE_IOERR_WRITE);
         if (done == 0) return SQLITE_FULL;
         bytes += done;
         count -= (size_t)done;
@@ -104,7 +117,7 @@ static int sync_directory(rp_file *file) {
 // Opens and locks the file. If the file is shorter than one page, writes an empty database.
 static int open_file(rp_file *file, int flags) {
     int fd = open(file->path, flags | O_RDWR | O_CLOEXEC, 0644);
-    if (fd < 0) return errno == ENOENT ? SQLITE_NOTFOUND : write_error(SQLITE_CANTOPEN);
+    if (fd < 0) return errno == ENOENT ? SQLITE_NOTFOUND : rp_write_error(SQLITE_CANTOPEN);
     // Lock the open file description. A process-wide POSIX lock would be released when any code in this process closes
     // the same file.
     struct flock guard = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = PENDING_BYTE, .l_len = LOCK_BYTES};
@@ -260,7 +273,7 @@ int rp_file_write_page(rp_file *file, uint32_t pgno, const void *bytes) {
 
 int rp_file_truncate(rp_file *file, uint32_t nPage) {
     int rc = file->calls.ftruncate(file->calls.context, atomic_load(&file->fd), (off_t)nPage * RP_PAGE_SIZE);
-    return rc == 0 ? SQLITE_OK : write_error(SQLITE_IOERR_TRUNCATE);
+    return rc == 0 ? SQLITE_OK : rp_write_error(SQLITE_IOERR_TRUNCATE);
 }
 
 int rp_file_sync(rp_file *file) {

@@ -51,14 +51,28 @@ static inline void put4byte(uint8_t *p, uint32_t v) {
 
 // MARK: page.c
 
+// A file without a name that holds the pages of one large transaction. It is never synced, because the log makes
+// transactions durable. It is closed with its last page.
+typedef struct rp_spill rp_spill;
+
 // A page image with a reference count. Views and batches share images; a shared image never changes.
 typedef struct rp_page {
     atomic_uint references;
-    atomic_ullong *live; // the database's count of page images
-    uint8_t bytes[RP_PAGE_SIZE];
+    uint32_t slot; // the position in the spill file, starting at 1, or 0 if the page is in `bytes`
+    union {
+        atomic_ullong *live; // the database's count of page images in memory
+        rp_spill *spill;
+    };
+    uint32_t checksum; // only in a spill file
+    _Alignas(8) uint8_t bytes[];
 } rp_page;
 
 rp_page *rp_page_create(atomic_ullong *live); // with one reference and undefined bytes; NULL if out of memory
+// Writes `count` consecutive images to a spill file, which is created if *spill is NULL. Creates all pages or none.
+int rp_page_spill(rp_database *database, rp_spill **spill, const uint8_t *bytes, uint32_t count, rp_page **pages);
+void rp_spill_release(rp_spill *spill); // `spill` may be NULL
+int rp_page_read(const rp_page *page, void *bytes);
+int rp_page_write(rp_page *page, const void *bytes); // the page must not be shared
 rp_page *rp_page_retain(rp_page *page);
 void rp_page_release(rp_page *page); // `page` may be NULL
 bool rp_page_is_shared(const rp_page *page);
@@ -98,9 +112,9 @@ typedef struct WalCkptInfo {
 #define WALINDEX_PGSZ 32768
 #define HASHTABLE_NPAGE 4096 // frames per region; the first region has fewer
 
-// The maximum number of frames in a view: 4 million, or 16 GiB. Because of this limit, the tables of regions have a
-// fixed size and never move, so readers need no lock.
-#define MAXIMUM_REGIONS 1024
+// The maximum number of frames in a view, which is enough for two of the largest transactions. Because of this limit,
+// the tables of regions have a fixed size and never move, so readers need no lock.
+#define MAXIMUM_REGIONS (2 * RP_MAXIMUM_TRANSACTION_PAGES / HASHTABLE_NPAGE + 64)
 #define MAXIMUM_FRAMES ((uint32_t)(MAXIMUM_REGIONS - 1) * HASHTABLE_NPAGE)
 
 // The WAL-index locks that a connection holds: one bit per lock.
@@ -142,7 +156,7 @@ uint32_t rp_wal_index_lowest_held_mark(rp_wal_index *index); // READMARK_NOT_USE
 
 typedef struct rp_frame {
     _Atomic(rp_page *) page; // NULL if the page is in the file, or if the frame does not exist
-    uint8_t header[WAL_FRAME_HDRSIZE];
+    uint8_t header[8];       // the page number and the commit size; only WAL recovery would need salts and checksums
 } rp_frame;
 
 typedef struct rp_main_file rp_main_file;
@@ -162,6 +176,7 @@ typedef struct rp_view {
     atomic_bool doomed;
     uint64_t term;
     uint32_t captured; // frames up to this one are captured and never change; guarded by the overlay mutex
+    rp_spill *spill;   // of the transaction that holds the WRITE lock, or NULL
 } rp_view;
 
 rp_view *rp_view_create(rp_database *database, rp_view_kind kind);
@@ -170,6 +185,7 @@ int rp_view_reserve(rp_view *view, uint32_t mxFrame); // allocates all frames up
 rp_frame *rp_view_frame(rp_view *view, uint32_t number); // NULL if the frame is not reserved
 void rp_view_set_frame(rp_view *view, uint32_t number, uint32_t pgno, rp_page *page); // takes over the reference
 void rp_view_truncate(rp_view *view, uint32_t mxFrame);
+void rp_view_trim(rp_view *view, uint32_t mxFrame); // no connection may be using the WAL
 void rp_view_shed(rp_view *view, uint32_t last);
 static inline bool rp_view_is_doomed(rp_view *view) {
     return atomic_load_explicit(&view->doomed, memory_order_acquire);
@@ -202,6 +218,8 @@ int rp_file_size(rp_file *file, int64_t *size);
 int rp_file_write_page(rp_file *file, uint32_t pgno, const void *bytes);
 int rp_file_truncate(rp_file *file, uint32_t nPage);
 int rp_file_sync(rp_file *file);
+int rp_disk_full(void);            // returns SQLITE_FULL; see rp_take_disk_full
+int rp_write_error(int otherwise); // does the same if errno reports a lack of space
 
 // MARK: read_ahead.c
 
@@ -268,6 +286,7 @@ int rp_any_device_characteristics(sqlite3_file *file);
 
 rp_quota *rp_quota_retain(rp_quota *quota); // `quota` may be NULL
 int rp_temporary_file_size(int real_size);  // `real_size` is the szOsFile of the default VFS
+char *rp_temporary_path(const char *database); // free it with sqlite3_free
 int rp_temporary_file_open(rp_vfs *vfs, const char *name, sqlite3_file *file, int flags, int *out_flags);
 
 // MARK: batch.c
@@ -291,6 +310,7 @@ struct rp_batch {
     uint32_t count, capacity;
     rp_batch_page_entry *pages;
     uint32_t *slots; // hash table with open addressing and 2 * capacity slots: position in `pages` + 1, or 0
+    rp_spill *spill; // for rp_batch_add, or NULL
 };
 
 void rp_capture(rp_main_file *file); // call this before `file` releases the WRITE lock of an overlay
@@ -361,9 +381,12 @@ struct rp_database {
     rp_file file;
     rp_checksums checksums;
     rp_vfs vfs[2]; // indexed by rp_view_kind
-    uint32_t maximum_transaction_pages;
+    atomic_uint maximum_transaction_pages;
+    uint32_t memory_pages;
+    bool quota_grows;
     rp_quota *quota; // for temporary files; NULL if they have no limit
     atomic_ullong live_pages;
+    atomic_uint spills;
     atomic_uint connections;
     atomic_uint batches;
     atomic_ullong rejected_recoveries;

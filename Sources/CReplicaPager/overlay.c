@@ -67,6 +67,7 @@ static int build(rp_database *database, rp_view *overlay) {
         nPage = database->uncut->nPage;
     }
     overlay->captured = frame;
+    rp_view_trim(overlay, frame);
     rp_wal_index_reset_ckpt_info(&overlay->index, frame);
     rp_wal_index_publish(&overlay->index, frame, nPage);
     return SQLITE_OK;
@@ -121,6 +122,8 @@ void rp_overlay_doom_locked(rp_database *database) {
     database->uncut = NULL;
     database->mark_count = 0;
     database->overlay = NULL;
+    // Idle connections can keep the overlay for a long time, and the disk may be full.
+    if (atomic_load(&database->spills) > 0) rp_view_shed(overlay, overlay->captured);
     rp_view_release(overlay); // its connections still retain it
 }
 

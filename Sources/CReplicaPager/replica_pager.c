@@ -6,6 +6,7 @@
 #include "internal.h"
 
 #define DEFAULT_MAXIMUM_TRANSACTION_PAGES 16384
+#define DEFAULT_MEMORY_PAGES 4096
 
 // MARK: Opening
 
@@ -34,8 +35,9 @@ int rp_open(const char *path, const rp_options *options, rp_database **out) {
     database->last_in_flight = &database->first_in_flight;
     const rp_options defaults = {0};
     if (options == NULL) options = &defaults;
-    database->maximum_transaction_pages =
-        options->maximum_transaction_pages > 0 ? options->maximum_transaction_pages : DEFAULT_MAXIMUM_TRANSACTION_PAGES;
+    rp_set_transaction_limit(database, options->maximum_transaction_pages);
+    database->memory_pages = options->memory_pages > 0 ? options->memory_pages : DEFAULT_MEMORY_PAGES;
+    database->quota_grows = options->quota_grows;
     database->quota = rp_quota_retain(options->quota);
     database->file.schema_version = options->schema_version;
     int rc = rp_file_open(&database->file, path, options->file_calls);
@@ -56,6 +58,12 @@ int rp_open(const char *path, const rp_options *options, rp_database **out) {
     }
     *out = database;
     return SQLITE_OK;
+}
+
+void rp_set_transaction_limit(rp_database *database, uint32_t pages) {
+    if (pages == 0) pages = DEFAULT_MAXIMUM_TRANSACTION_PAGES;
+    if (pages > RP_MAXIMUM_TRANSACTION_PAGES) pages = RP_MAXIMUM_TRANSACTION_PAGES;
+    atomic_store_explicit(&database->maximum_transaction_pages, pages, memory_order_relaxed);
 }
 
 int rp_close(rp_database *database) {
@@ -84,6 +92,7 @@ void rp_get_statistics(rp_database *database, rp_statistics *out) {
     pthread_mutex_unlock(&database->overlay_mutex);
     pthread_mutex_unlock(&database->apply);
     out->connections = atomic_load(&database->connections);
+    out->spill_files = atomic_load(&database->spills);
     out->page_buffers = atomic_load(&database->live_pages);
     out->rejected_recoveries = atomic_load(&database->rejected_recoveries);
     out->rejected_frame_writes = atomic_load(&database->rejected_frame_writes);
@@ -163,7 +172,8 @@ static int apply_batch(rp_database *database, rp_batch *batch, uint64_t index) {
     // batch may be applied.
     if (database->overlay != NULL && database->first_in_flight != batch) return SQLITE_MISUSE;
     WalIndexHdr header = rp_wal_index_header(&database->committed->index);
-    int rc = reserve(database, header.mxFrame, batch->count, batch->nPage);
+    uint32_t nPage = batch->nPage > 0 ? batch->nPage : header.nPage;
+    int rc = reserve(database, header.mxFrame, batch->count, nPage);
     if (rc != SQLITE_OK) return rc;
     rp_overlay_mark *marks = grow(database->marks, sizeof *marks, database->mark_count, &database->mark_capacity);
     if (marks == NULL) return SQLITE_NOMEM;
@@ -173,7 +183,7 @@ static int apply_batch(rp_database *database, rp_batch *batch, uint64_t index) {
     for (uint32_t i = 0; i < batch->count; i++) {
         rp_view_set_frame(database->committed, ++frame, batch->pages[i].pgno, rp_page_retain(batch->pages[i].page));
     }
-    publish(database, index, header.mxFrame, frame, batch->nPage);
+    publish(database, index, header.mxFrame, frame, nPage);
     if (batch->is_in_flight) {
         database->marks[database->mark_count++] = (rp_overlay_mark){frame, batch->overlay_frame};
         database->applied_sequence = batch->last_sequence;

@@ -46,6 +46,7 @@ typedef struct temporary_file {
     sqlite3_file base;
     rp_quota *quota;
     int64_t size;
+    int64_t limit;      // for all files of the quota
     char *path;         // NULL if SQLite has chosen the name
     sqlite3_file *real; // directly after this structure
 } temporary_file;
@@ -74,7 +75,7 @@ static int temporary_write(sqlite3_file *base, const void *bytes, int count, sql
     int64_t size = file->size;
     if (offset + count > size) {
         set_size(file, offset + count);
-        if (rp_quota_used(file->quota) > file->quota->limit) {
+        if (rp_quota_used(file->quota) > file->limit) {
             set_size(file, size);
             limit_hit = true;
             return SQLITE_FULL;
@@ -82,7 +83,7 @@ static int temporary_write(sqlite3_file *base, const void *bytes, int count, sql
     }
     int rc = file->real->pMethods->xWrite(file->real, bytes, count, offset);
     if (rc != SQLITE_OK) set_size(file, size);
-    return rc;
+    return rc == SQLITE_FULL ? rp_disk_full() : rc;
 }
 
 static int temporary_truncate(sqlite3_file *base, sqlite3_int64 size) {
@@ -157,7 +158,7 @@ int rp_temporary_file_size(int real_size) {
 
 // Returns a new path next to the database, whose directory may be the only one that the process can write to. The
 // suffix keeps the file from being taken for a database. SQLite removes the name as soon as the file is open.
-static char *path_next_to(const char *database) {
+char *rp_temporary_path(const char *database) {
     const char *slash = strrchr(database, '/');
     unsigned long long number;
     sqlite3_randomness(sizeof number, &number);
@@ -171,7 +172,7 @@ int rp_temporary_file_open(rp_vfs *vfs, const char *name, sqlite3_file *base, in
     if (quota == NULL) return vfs->real->xOpen(vfs->real, name, base, flags, out_flags);
     char *path = NULL;
     if (name == NULL && getenv("SQLITE_TMPDIR") == NULL) {
-        name = path = path_next_to(vfs->database->file.path);
+        name = path = rp_temporary_path(vfs->database->file.path);
         if (path == NULL) return SQLITE_NOMEM;
     }
     temporary_file *file = (temporary_file *)base;
@@ -184,5 +185,8 @@ int rp_temporary_file_open(rp_vfs *vfs, const char *name, sqlite3_file *base, in
         return rc;
     }
     *file = (temporary_file){.base = {&methods}, .quota = rp_quota_retain(quota), .path = path, .real = real};
+    rp_statistics statistics = {0};
+    if (vfs->database->quota_grows) rp_get_statistics(vfs->database, &statistics);
+    file->limit = quota->limit + 2 * (int64_t)statistics.pages * RP_PAGE_SIZE;
     return SQLITE_OK;
 }

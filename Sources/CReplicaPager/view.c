@@ -25,6 +25,7 @@ rp_view *rp_view_create(rp_database *database, rp_view_kind kind) {
 void rp_view_release(rp_view *view) {
     if (atomic_fetch_sub_explicit(&view->references, 1, memory_order_acq_rel) != 1) return;
     rp_view_truncate(view, 0);
+    rp_spill_release(view->spill);
     for (int i = 0; i < MAXIMUM_REGIONS; i++) free(atomic_load(&view->chunks[i]));
     rp_wal_index_destroy(&view->index);
     free(view);
@@ -56,8 +57,7 @@ static rp_frame *reserved_frame(rp_view *view, uint32_t number) {
 void rp_view_set_frame(rp_view *view, uint32_t number, uint32_t pgno, rp_page *page) {
     rp_frame *frame = reserved_frame(view, number);
     rp_page_release(atomic_exchange_explicit(&frame->page, page, memory_order_acq_rel));
-    // Omit the salts and checksums, because only WAL recovery needs them, and it never runs. The commit size is in the
-    // WAL-index.
+    // The commit size is in the WAL-index.
     memset(frame->header, 0, sizeof frame->header);
     put4byte(frame->header, pgno);
     if (number > view->highest) view->highest = number;
@@ -70,6 +70,14 @@ void rp_view_truncate(rp_view *view, uint32_t mxFrame) {
     }
     if (view->highest > mxFrame) view->highest = mxFrame;
     if (view->shed > mxFrame) view->shed = mxFrame;
+}
+
+// Frees the chunks that a large transaction has left. The frames above mxFrame must have no pages.
+void rp_view_trim(rp_view *view, uint32_t mxFrame) {
+    const uint32_t spare = 16;
+    for (uint32_t i = mxFrame / CHUNK + spare; i < MAXIMUM_REGIONS && atomic_load(&view->chunks[i]) != NULL; i++) {
+        free(atomic_exchange(&view->chunks[i], NULL));
+    }
 }
 
 // Frees the pages of all frames up to `last`, which must be in the file. A reader holds its connection's `reading`

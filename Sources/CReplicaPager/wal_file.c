@@ -3,7 +3,8 @@
 //
 // SQLite usually reads only the pages of frames. If a transaction has overwritten frames that it spilled earlier,
 // SQLite also reads whole frames and the 8 bytes of checksum before them (walRewriteChecksums). SQLite writes the WAL
-// header, frame headers, and pages. Reads and writes with other offsets and lengths work too.
+// header, frame headers, and pages. Reads and writes with other offsets and lengths work too. Salts and checksums
+// are not stored, and read as zeros.
 
 #include <string.h>
 
@@ -34,12 +35,32 @@ static int wal_close(sqlite3_file *base) {
     return SQLITE_OK;
 }
 
+// Returns how many bytes of a part of a frame header are stored.
+static size_t stored_size(const rp_frame *frame, span part) {
+    int size = (int)sizeof frame->header - part.at;
+    return size <= 0 ? 0 : (size_t)(size < part.count ? size : part.count);
+}
+
+// Reads from a spill file, and releases the page.
+static int read_spilled(rp_main_file *file, rp_page *page, void *bytes, int count, int at) {
+    uint8_t image[RP_PAGE_SIZE];
+    if (!file->may_block || file->view->kind == RP_OVERLAY) file->would_block = true;
+    int rc = file->may_block ? rp_page_read(page, count == RP_PAGE_SIZE ? bytes : image) : RP_WOULD_BLOCK;
+    if (rc == SQLITE_OK && count < RP_PAGE_SIZE) memcpy(bytes, image + at, (size_t)count);
+    rp_page_release(page);
+    return rc;
+}
+
 static int read_page(rp_main_file *file, rp_frame *frame, void *bytes, int count, int at) {
     pthread_mutex_lock(&file->reading);
     rp_page *page = atomic_load_explicit(&frame->page, memory_order_acquire);
-    if (page != NULL) memcpy(bytes, page->bytes + at, (size_t)count);
+    rp_page *spilled = page != NULL && page->slot > 0 ? rp_page_retain(page) : NULL;
+    if (page != NULL && spilled == NULL) memcpy(bytes, page->bytes + at, (size_t)count);
     pthread_mutex_unlock(&file->reading);
+    if (spilled != NULL) return read_spilled(file, spilled, bytes, count, at);
     if (page != NULL) return SQLITE_OK;
+
+    if (rp_view_is_doomed(file->view)) return RP_NOT_LEADER;
 
     // The page was freed because the file has it. Every snapshot that uses the WAL contains all frames that were copied
     // into the file, and SQLite reads the newest frame of a page, so the file has the same image. A backfill in
@@ -64,7 +85,9 @@ static int wal_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 of
             memset(to, 0, (size_t)count);
             return SQLITE_IOERR_SHORT_READ;
         } else if (part.at < WAL_FRAME_HDRSIZE) {
-            memcpy(to, frame->header + part.at, (size_t)part.count);
+            size_t stored = stored_size(frame, part);
+            memset(to, 0, (size_t)part.count);
+            if (stored > 0) memcpy(to, frame->header + part.at, stored);
         } else {
             int rc = rp_main_file_count_read(file);
             if (rc == SQLITE_OK) rc = read_page(file, frame, to, part.count, part.at - WAL_FRAME_HDRSIZE);
@@ -78,18 +101,31 @@ static int wal_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 of
     return rp_view_is_doomed(view) ? RP_NOT_LEADER : SQLITE_OK;
 }
 
-static int write_page(rp_view *view, rp_frame *frame, const uint8_t *bytes, int count, int at) {
+static int write_page(rp_main_file *file, span part, rp_frame *frame, const uint8_t *bytes) {
+    rp_view *view = file->view;
     rp_page *page = atomic_load_explicit(&frame->page, memory_order_relaxed);
-    if (page == NULL || rp_page_is_shared(page)) {
-        rp_page *fresh = rp_page_create(&view->database->live_pages);
-        if (fresh == NULL) return SQLITE_IOERR_NOMEM;
-        if (count < RP_PAGE_SIZE) memset(fresh->bytes, 0, RP_PAGE_SIZE);
-        if (count < RP_PAGE_SIZE && page != NULL) memcpy(fresh->bytes, page->bytes, RP_PAGE_SIZE);
-        atomic_store_explicit(&frame->page, fresh, memory_order_release);
-        rp_page_release(page);
-        page = fresh;
+    uint8_t image[RP_PAGE_SIZE];
+    if (part.count < RP_PAGE_SIZE) {
+        memset(image, 0, sizeof image);
+        if (page != NULL && rp_page_read(page, image) != SQLITE_OK) return SQLITE_IOERR_READ;
+        memcpy(image + part.at - WAL_FRAME_HDRSIZE, bytes, (size_t)part.count);
+        bytes = image;
     }
-    memcpy(page->bytes + at, bytes, (size_t)count);
+    // Page 1 stays in memory, because applying a batch must not fail or wait for the disk.
+    bool spills = part.frame - view->captured > view->database->memory_pages && get4byte(frame->header) != 1;
+    if (spills) file->would_block = true;
+    if (page != NULL && !rp_page_is_shared(page) && (page->slot > 0) == spills) return rp_page_write(page, bytes);
+    rp_page *fresh = NULL;
+    if (spills) {
+        int rc = rp_page_spill(view->database, &view->spill, bytes, 1, &fresh);
+        if (rc != SQLITE_OK) return rc == SQLITE_NOMEM ? SQLITE_IOERR_NOMEM : rc;
+    } else {
+        fresh = rp_page_create(&view->database->live_pages);
+        if (fresh == NULL) return SQLITE_IOERR_NOMEM;
+        memcpy(fresh->bytes, bytes, RP_PAGE_SIZE);
+    }
+    atomic_store_explicit(&frame->page, fresh, memory_order_release);
+    rp_page_release(page);
     return SQLITE_OK;
 }
 
@@ -111,7 +147,8 @@ static int wal_write(sqlite3_file *base, const void *bytes, int count, sqlite3_i
                 atomic_fetch_add(&view->database->rejected_frame_writes, 1);
                 return SQLITE_IOERR_WRITE;
             }
-            if (part.frame - view->captured > view->database->maximum_transaction_pages) {
+            uint32_t limit = atomic_load_explicit(&view->database->maximum_transaction_pages, memory_order_relaxed);
+            if (part.frame - view->captured > limit) {
                 file->limit_hit = true;
                 return SQLITE_FULL;
             }
@@ -120,9 +157,10 @@ static int wal_write(sqlite3_file *base, const void *bytes, int count, sqlite3_i
             if (part.frame > view->highest) view->highest = part.frame;
             rp_frame *frame = rp_view_frame(view, part.frame);
             if (part.at < WAL_FRAME_HDRSIZE) {
-                memcpy(frame->header + part.at, from, (size_t)part.count);
+                size_t stored = stored_size(frame, part);
+                if (stored > 0) memcpy(frame->header + part.at, from, stored);
             } else {
-                rc = write_page(view, frame, from, part.count, part.at - WAL_FRAME_HDRSIZE);
+                rc = write_page(file, part, frame, from);
                 if (rc != SQLITE_OK) return rc;
             }
         }

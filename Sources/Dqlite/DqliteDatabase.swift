@@ -110,6 +110,16 @@ public final class DqliteDatabase: Service {
         try await self.client.deleteDatabase(named: name, file: file, line: line)
     }
 
+    /// Imports a SQLite file, such as a backup, on all nodes in one transaction. It applies no migrations. See
+    /// ``DqliteClient/importDatabase(named:from:replacing:timeout:file:line:)``.
+    public func importDatabase(
+        named name: String, from path: String, replacing: Bool = false, timeout: Duration = .seconds(3600),
+        file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) {
+        try await self.client.importDatabase(
+            named: name, from: path, replacing: replacing, timeout: timeout, file: file, line: line)
+    }
+
     // MARK: State
 
     /// The status of the node, or `nil` if it is not running.

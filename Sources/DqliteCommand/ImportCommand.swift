@@ -1,23 +1,33 @@
 import ArgumentParser
+import DqliteClient
 import DqliteNode
 import Logging
 
-/// `dqlite import`, which creates a node from SQLite databases.
+/// `dqlite import`, which adds a SQLite database to a running cluster or to a new node.
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Create a node from a backup or another SQLite database.",
+        abstract: "Import a backup or another SQLite database into a cluster, or create a node from it.",
         discussion: """
-            Creates the data directory of a node that is the only member of a new cluster. Then start the node, or a \
-            service that contains it. Nodes that join it receive the data. To import several databases, run this \
-            command for each of them before you start the node.
+            With --members, sends the database to a running cluster, which imports it in one transaction.
 
-            The command checks the database first, and creates no file next to it. If it fails, the data directory \
-            remains as it was.
+            With --data-dir, creates the data directory of a node that is the only member of a new cluster. Then start \
+            the node, or a service that contains it. Nodes that join it receive the data. To import several databases, \
+            run this command for each of them before you start the node.
+
+            The database is checked first, and no file is created next to it. If the command fails, nothing changes.
             """)
 
-    @Option(help: "The directory for the node's data. It must not exist, or contain only imported databases.")
-    var dataDir: String
+    @Option(help: "Addresses of one or more nodes of a running cluster, as HOST:PORT[,HOST:PORT…].")
+    var members: [Addresses] = []
+
+    @Flag(help: "With --members: replace all data of the database if it exists.")
+    var replace = false
+
+    @Option(help: "The directory for a new node's data. It must not exist, or contain only imported databases.")
+    var dataDir: String?
+
+    @OptionGroup(title: "TLS (or DQLITE_TLS_CERTIFICATE and so on)") var tls: SettingFlags<TLSSettings>
 
     @Argument(help: "The name of the database.")
     var name: String
@@ -25,11 +35,44 @@ struct ImportCommand: AsyncParsableCommand {
     @Argument(help: "The SQLite database to import, which does not change.", completion: .file())
     var file: String
 
+    func validate() throws {
+        guard self.members.isEmpty != (self.dataDir == nil) else {
+            throw ValidationError("Specify either --members for a running cluster, or --data-dir for a new node.")
+        }
+        if self.replace, self.members.isEmpty { throw ValidationError("--replace needs --members.") }
+    }
+
     func run() async throws {
+        if let directory = self.dataDir { return try await self.createNode(in: directory) }
+        try await cancelingOnSignals { [self] in try await self.send() }
+    }
+
+    private func send() async throws {
+        var cluster = ClusterOptions()
+        (cluster.members, cluster.tls) = (self.members, self.tls)
+        let line = ProgressLine("Finding the leader")
+        do {
+            defer { line.end() }
+            try await cluster.withLeader { leader throws(DqliteError) in
+                try await leader.importDatabase(
+                    self.name, from: self.file, replacing: self.replace, timeout: .seconds(86_400)
+                ) { done, total in
+                    guard done < total else { return line.work.report("Checking and replicating the database") }
+                    line.work.report("Sending the database", done: done, of: total)
+                }
+            }
+        } catch is DatabaseFailure where Task.isCancelled {
+            try show("The import was interrupted, but may or may not be committed.\n")
+            throw CancellationError()
+        }
+        try show("The database \(Terminal.safe(self.name)) is imported.\n")
+    }
+
+    private func createNode(in directory: String) async throws {
         // The node gets its address when it starts. Until then, no node can be reached at port 0.
         let node = DqliteNode(
             configuration: DqliteNodeConfiguration(
-                address: .hostname("127.0.0.1", port: 0), dataDirectory: self.dataDir),
+                address: .hostname("127.0.0.1", port: 0), dataDirectory: directory),
             logger: Logger(label: "dqlite"))
         let line = ProgressLine("Opening the database")
         defer { line.end() }

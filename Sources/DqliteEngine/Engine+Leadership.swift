@@ -13,7 +13,10 @@ extension Engine {
             state.term = term
             return state.databases.values.map(\.database)
         }
-        for database in databases { database.lead(in: term) }
+        for database in databases {
+            database.discardParts()
+            database.lead(in: term)
+        }
     }
 
     /// Discards open transactions and everything that was not proposed. Call this when the node loses leadership,
@@ -65,7 +68,7 @@ extension Engine {
     /// Whether all admitted transactions are committed and applied, and no checkpoint is running.
     package var isIdle: Bool { self.openDatabases.allSatisfy(\.isIdle) }
 
-    private var openDatabases: [Database] { self.state.withLock { $0.databases.values.map(\.database) } }
+    var openDatabases: [Database] { self.state.withLock { $0.databases.values.map(\.database) } }
 
     /// Admits transactions again.
     public func resumeWrites() { for database in self.openDatabases { database.resumeWrites() } }

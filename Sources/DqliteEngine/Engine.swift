@@ -119,7 +119,8 @@ public final class Engine: Sendable {
         self.parts = EngineParts(
             configuration: configuration, pool: self.pool, lanePool: self.lanePool, checkpointPool: self.checkpointPool,
             clock: self.clock, replicator: replicator,
-            temporaryFiles: TemporaryFiles(limit: configuration.maximumTemporarySize),
+            temporaryFiles: TemporaryFiles(
+                limit: configuration.maximumTemporarySize, growsWithDatabase: configuration.temporarySizeGrows),
             sessionMemory: SessionMemory(limit: configuration.maximumSessionMemory),
             damaged: DamagedDatabases(hasOtherCopies: configuration.hasOtherCopies, events: events),
             receipts: ReceiptStore(limit: configuration.maximumReceiptMemory), events: events)
@@ -182,7 +183,7 @@ public final class Engine: Sendable {
                 state.applying = database
                 return database
             }
-            try database.apply(frames.pages, at: index)
+            try database.apply(frames.pages, frames.part, at: index)
         } catch {
             guard self.parts.damaged.skips(index, of: DatabaseKey(name)) else { throw error }
         }
@@ -191,6 +192,7 @@ public final class Engine: Sendable {
 
     /// Applies a committed entry of any kind. Only commands change databases.
     public func apply(_ entry: Entry) throws(EngineError) {
+        if entry.kind == .barrier { for database in self.openDatabases { database.discardParts() } }
         guard entry.kind == .command else { return self.skip(entry.index) }
         try self.apply(entry.data, at: entry.index)
     }
@@ -243,7 +245,7 @@ public final class Engine: Sendable {
         }
         var saved = min(state.appliedIndex, self.parts.damaged.oldestSkipped?.previous ?? state.appliedIndex)
         for open in state.databases.values {
-            let unsaved = open.database.state.withLock { $0.checkpoint.oldestUnsaved }
+            let unsaved = open.database.state.withLock { $0.oldestNeeded }
             if let unsaved { saved = min(saved, unsaved.previous) }
         }
         return saved
@@ -322,7 +324,11 @@ public final class Engine: Sendable {
     /// Releases log entries after a checkpoint of a database, and removes the file if the database was deleted.
     private func checkpointed(_ key: DatabaseKey) {
         self.releaseEntries()
-        self.state.withLock { state in if state.closeReason == nil { self.removeIfBlank(key, &state) } }
+        self.state.withLock { state in
+            guard state.closeReason == nil else { return }
+            Self.forgetUnused(key, &state)
+            self.removeIfBlank(key, &state)
+        }
     }
 
     /// Removes the file of a database that was deleted, once nothing uses it.
@@ -401,7 +407,8 @@ public final class Engine: Sendable {
         guard let entry = state.databases[key], entry.sessions == 0, entry.database !== state.applying,
             // The last write of a closed session may still be committed, which creates the database. Therefore, check
             // `isUnsettled` before `exists`.
-            !entry.database.isUnsettled, !entry.database.exists, entry.database.close()
+            !entry.database.isUnsettled, !entry.database.state.withLock({ $0.hasUnfinishedBatch }),
+            !entry.database.exists, entry.database.close()
         else { return }
         state.databases[key] = nil
     }

@@ -124,9 +124,39 @@ public struct EngineConfiguration: Sendable {
     /// Returns whether another node can take over if a file is damaged. It must not block or call the engine.
     package var hasOtherCopies: @Sendable () -> Bool = { false }
 
+    /// Returns whether the cluster accepts batches in parts. It must not block or call the engine.
+    package var usesParts: @Sendable () -> Bool = { false }
+    /// The limit for a transaction without ``usesParts``, and for the pages that wait for a batch, in bytes.
+    package var maximumEntrySize = Int.max
+    /// The number of pages in a part. With its header, a part fits into a message of 1 MiB.
+    package var partPages = 248
+    /// The number of pages of a transaction above which it keeps them on the disk.
+    package var memoryPages = 4096
+    /// Whether a database exceeds ``batchesInFlight`` while commits are slow.
+    package var pacesBatches = false
+    /// Whether a statement may exceed ``maximumTemporarySize`` by twice the size of its database.
+    package var temporarySizeGrows = false
+    /// Receives the committed and the total bytes of a large batch after each part. It must not block.
+    package var progressed: @Sendable (_ database: String, _ done: Int, _ total: Int) -> Void = { _, _, _ in }
+
+    /// Asks the log to remove the entries that it does not need, because the disk is full. It must not block.
+    package var lacksSpace: @Sendable () -> Void = {}
+    /// Returns why no majority of the nodes can store this many more bytes, or `nil` if one can. May block.
+    package var shortageOnOthers: @Sendable (Int) -> String? = { _ in nil }
+
+    /// The current limit for the pages of a transaction, in bytes.
+    var transactionLimit: Int {
+        min(self.maximumTransactionSize, self.usesParts() ? Self.largestTransaction : self.maximumEntrySize)
+    }
+
+    /// The size of the largest transaction that a database supports, in bytes.
+    package static let largestTransaction = Int(RP_MAXIMUM_TRANSACTION_PAGES) * Int(RP_PAGE_SIZE)
+
     /// The memory for the receipts of exactly-once writes, and also that for their large results, in bytes.
     package var maximumReceiptMemory = 16 << 20
 
+    /// Returns the number of free bytes on the disk of a directory, or `nil` if it is not known. Tests replace it.
+    package var freeSpace: @Sendable (String) -> Int? = Engine.freeSpace(in:)
     /// Replacements for the system calls that change files, for tests.
     package var fileCalls: FileCalls?
     /// Whether the file system ignores the case and the Unicode form of names, for tests. If `nil`, the engine finds

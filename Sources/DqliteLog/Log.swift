@@ -250,6 +250,16 @@ public final class Log: Sendable {
         }
     }
 
+    /// Like ``prepare(_:)``, but returns `false` if the log has no space after `duration`.
+    package func prepare(_ size: Int, atMost duration: Duration) throws(LogError) -> Bool {
+        let result = self.state.wait(atMost: duration) { state -> Result<Bool, LogError>? in
+            let result = Result { () throws(LogError) in try state.machine.prepare(Self.recordSize(ofBatch: size)) }
+            if case .success(false) = result { return nil }
+            return result
+        }
+        return try result?.get() ?? false
+    }
+
     /// Returns `true` if the log accepts a batch of entries without waiting for disk space.
     ///
     /// - Parameter size: The size of the batch in bytes, as in ``isPrepared(for:)``.

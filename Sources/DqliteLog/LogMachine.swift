@@ -427,7 +427,9 @@ struct LogMachine: Sendable {
             let first = self.firstSegment(keptAfter: keptAfter)
             let size = self.segments.reduce(0) { $0 + ($1.number >= first ? $1.size : 0) }
             // Never drop the entries that database files lack, because the log has this node's only copy of them.
-            if size > self.configuration.maximumLogSize, let slowest, slowest.value < retention.checkpoints {
+            let isTooLarge =
+                size > self.configuration.maximumLogSize && slowest?.value ?? .init(.max) < retention.checkpoints
+            if isTooLarge, let slowest, !retention.exempt.contains(slowest.key) {
                 retention.holders[slowest.key] = nil
                 dropped.append(slowest.key)
                 continue
@@ -436,7 +438,8 @@ struct LogMachine: Sendable {
             self.segments.removeAll { $0.number < first }
             self.map.truncateHead(before: first)
             self.configurations.truncateHead(before: self.map.previousIndex.next)
-            return LogTruncation(firstIndex: self.map.previousIndex.next, size: size, dropped: dropped)
+            return LogTruncation(
+                firstIndex: self.map.previousIndex.next, size: size, dropped: dropped, isOverdrawn: isTooLarge)
         }
     }
 

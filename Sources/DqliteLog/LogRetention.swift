@@ -16,6 +16,8 @@ public struct LogRetention: Hashable, Sendable {
     public var checkpoints: LogIndex
     /// The index after which each holder needs the entries.
     public var holders: [Holder: LogIndex]
+    /// The holders that keep their entries even if the log exceeds its maximum size.
+    package var exempt: Set<Holder> = []
 
     public init(checkpoints: LogIndex, holders: [Holder: LogIndex] = [:]) {
         self.checkpoints = checkpoints
@@ -32,4 +34,6 @@ public struct LogTruncation: Hashable, Sendable {
     /// The holders for which the log no longer keeps entries, because it exceeded ``LogConfiguration/maximumLogSize``.
     /// The slowest one comes first.
     public var dropped: [LogRetention.Holder]
+    /// Whether the log exceeds its maximum size because of an exempt holder.
+    package var isOverdrawn = false
 }

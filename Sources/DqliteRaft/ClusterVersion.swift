@@ -11,6 +11,8 @@ public struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable, 
     public static let oldest = ClusterVersion(rawValue: 2)
     /// The first version whose entries can contain the receipts of exactly-once writes.
     package static let receipts = ClusterVersion(rawValue: 3)
+    /// The first version in which a transaction can occupy several entries.
+    package static let parts = ClusterVersion(rawValue: 3)
     /// The first version that records which roles the cluster may change.
     package static let automaticRoles = ClusterVersion(rawValue: 3)
     /// The newest version that this program supports.

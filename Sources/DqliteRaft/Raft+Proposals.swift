@@ -61,6 +61,9 @@ extension Raft {
     /// The target of the current leadership transfer, or `nil` if there is none.
     public var transferTarget: NodeID? { self.leadership?.transfer?.target }
 
+    /// Whether this leader has asked the target of its transfer to start an election.
+    package var hasSentTimeoutNow: Bool { self.leadership?.transfer?.timeoutNowSent ?? false }
+
     mutating func continueTransfer() {
         guard let leadership = self.leadership, let transfer = leadership.transfer, !transfer.timeoutNowSent,
             let position = leadership.position(of: transfer.target),

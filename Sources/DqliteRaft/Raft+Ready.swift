@@ -93,7 +93,24 @@ extension Raft {
 
     /// Whether the current term and vote are durable.
     var hardStateIsDurable: Bool {
-        self.hardState == self.writes.hardState && self.writes.hardStateNumber <= self.writes.durable
+        self.hardState == self.writes.hardState
+            && (self.writes.hardStateNumber <= self.writes.durable || self.writes.saved == self.hardState)
+    }
+
+    /// Records that a term and a vote are durable, even if earlier writes are not. Their entries were never
+    /// acknowledged, so a node whose disk is full can still vote.
+    package mutating func saved(_ hardState: HardState) {
+        self.checkInvariants()
+        defer { self.checkInvariants() }
+        self.writes.saved = hardState
+        self.sendHeld()
+    }
+
+    private mutating func sendHeld() {
+        guard self.hardStateIsDurable else { return }
+        self.outbox += self.held
+        self.held.removeAll(keepingCapacity: true)
+        if self.role == .candidate, self.hardState.vote == self.id { self.countVote(of: self.id, granted: true) }
     }
 
     /// Records that all writes up to `number` are durable.
@@ -103,11 +120,7 @@ extension Raft {
         self.writes.durable = max(self.writes.durable, min(number, self.writes.last))
         self.log.persisted(through: self.writes.durable)
         self.log.shrinkCache(to: self.settings.maximumCacheSize)
-        if self.hardStateIsDurable {
-            self.outbox += self.held
-            self.held.removeAll(keepingCapacity: true)
-            if self.role == .candidate, self.hardState.vote == self.id { self.countVote(of: self.id, granted: true) }
-        }
+        self.sendHeld()
         self.advanceCommit()
     }
 

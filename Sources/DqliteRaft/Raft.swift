@@ -200,7 +200,10 @@ public struct Raft: Sendable {
     public mutating func contact(from node: NodeID) {
         self.checkInvariants()
         defer { self.checkInvariants() }
-        if node == self.leader, self.role == .follower { self.recordLeaderContact() }
+        guard node == self.leader, self.role == .follower else { return }
+        // Respond once per tick, because the leader's heartbeats may be waiting behind the message.
+        if self.contactSince != nil, self.acknowledgment.verified > .zero { self.acknowledgment.isDue = true }
+        self.recordLeaderContact()
     }
 
     mutating func recordLeaderContact() {

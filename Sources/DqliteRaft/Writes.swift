@@ -7,6 +7,8 @@ struct Writes: Sendable {
     /// The last term and vote that were sent to storage, and the number of that write.
     var hardState: HardState
     var hardStateNumber: UInt64 = 0
+    /// The last term and vote that storage has saved ahead of earlier writes.
+    var saved: HardState?
 
     init(hardState: HardState) { self.hardState = hardState }
 }

@@ -30,12 +30,12 @@ enum Replay {
         guard status.firstIndex == LogIndex(1) else { throw IncompleteLog(firstIndex: status.firstIndex) }
         var pages: [String: [UInt32: [UInt8]]] = [:]
         var sizes: [String: Int] = [:]
+        var reader = BatchReader()
         var index = status.firstIndex
         while index <= status.lastIndex {
             for entry in try log.entries(in: index...status.lastIndex, maximumSize: 8 << 20) {
                 index = entry.index.next
-                guard entry.kind == .command else { continue }
-                let command = try FramesCommand(entry: entry.data)
+                guard entry.kind == .command, let command = try reader.add(entry.data)?.command else { continue }
                 for (position, number) in command.pageNumbers.enumerated() {
                     let page = Array(command.pages[position * self.pageSize..<(position + 1) * self.pageSize])
                     if number == 1 { sizes[command.name] = page[28..<32].reduce(0) { $0 << 8 | Int($1) } }

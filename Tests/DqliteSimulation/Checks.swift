@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteLog
 import DqliteRaft
 
@@ -120,6 +121,7 @@ struct Checks {
         if let isReadable = self.file?.apply(entry) {
             if !isReadable { self.report("entry \(entry.index) cannot be decoded") }
             self.mix(self.file?.hash ?? 0)
+            if entry.isPart { self.count("parts") }
             if entry.kind == .configuration { self.count("membership changes") }
             return
         }
@@ -178,7 +180,10 @@ struct Checks {
         self.count("starts")
         // The log may lack entries without pages, because the file does not need them.
         let cut = self.committed[..<min(Int(log.firstIndex.previous.rawValue), self.committed.count)]
-        if cut.dropFirst(Int(checkpoint.done.rawValue)).contains(where: { $0.entry.kind == .command }) {
+        let lacksEntries =
+            self.file?.batches.contains { $0.upperBound > checkpoint.done && $0.lowerBound < log.firstIndex }
+            ?? cut.dropFirst(Int(checkpoint.done.rawValue)).contains { $0.entry.kind == .command }
+        if lacksEntries {
             self.report("node \(id) needs entries after \(checkpoint.done), but its log begins at \(log.firstIndex)")
         }
         if checkpoint.intent > max(log.lastIndex, snapshotThrough) {

@@ -24,7 +24,7 @@ final class Client {
     func think(longer: Bool = false) {
         let thinkTime = self.cluster.plan.thinkTime
         self.cluster.after(longer ? thinkTime.lowerBound...(thinkTime.upperBound * 4) : thinkTime) { [self] in
-            if self.cluster.areClientsActive { self.sendRequest() }
+            if self.cluster.areClientsActive, self.isIdle { self.sendRequest() }
         }
     }
 

@@ -203,6 +203,12 @@ final class Cluster: @unchecked Sendable {
         }
     }
 
+    /// Lets clients that have stopped send requests again.
+    func resumeClients() {
+        self.areClientsActive = true
+        for client in self.clients { client.think() }
+    }
+
     var areClientsIdle: Bool { self.clients.allSatisfy(\.isIdle) }
 
     func makeTransaction() -> Transaction {
@@ -226,7 +232,7 @@ final class Cluster: @unchecked Sendable {
 
     /// Starts the node of a machine. The machine may lose power during startup.
     func start(_ host: Host) {
-        guard host.node == nil else { return }
+        guard host.node == nil, host.lastingFault != .down else { return }
         let crashesDuringStart = self.injectsFaults && self.now > .zero && self.random.once(in: 4)
         if crashesDuringStart { self.random.pick(host.disks).faults.stepsToCrash = self.random.below(40) }
         do {

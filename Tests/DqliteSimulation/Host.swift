@@ -31,6 +31,7 @@ final class Host {
     private(set) var hasLostData = false
     /// Whether the disks have lost data without getting a new identity, and the node has not caught up yet.
     var reliesOnWitnesses = false
+    var lastingFault: LastingFault?
     /// Whether the machine is running, even if the node's process is not.
     var hasPower = true
     /// The longest election timeout with which a process has run on this machine.

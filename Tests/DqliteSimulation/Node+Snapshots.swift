@@ -108,6 +108,15 @@ extension Node {
             })
     }
 
+    /// Stops waiting for a snapshot from the leader of an earlier term.
+    func abandonReception(before term: Term) {
+        self.connections?.cancelReception(before: term)
+        guard let offer = self.expected, offer.term < term else { return }
+        self.cluster.checks.count("snapshots replaced")
+        self.expected = nil
+        self.after(.zero) { self.handle(.snapshotFailed) }
+    }
+
     /// Stores a received snapshot, and then installs it. The database remains in use until the installation starts.
     private func store(_ content: [UInt8], intent: LogIndex, digest: UInt64, _ number: UInt64, from sender: NodeID) {
         guard let offer = self.expected, offer.number == number else {

@@ -185,10 +185,12 @@ final class Node: @unchecked Sendable {
         self.inProgress[queue.rawValue] = { _ = effect() }
         let storage = self.plan.storage
         let isSlow = self.cluster.injectsFaults && self.cluster.random.happens(onceIn: storage.slowness)
-        self.after(isSlow ? storage.slowStep : storage.step) {
+        func finish() {
+            if self.host.lastingFault == .hungDisk { return self.after(.milliseconds(100), finish) }
             self.inProgress[queue.rawValue] = nil
             then(effect())
         }
+        self.after(isSlow ? storage.slowStep : storage.step, finish)
     }
 
     // MARK: Consensus
@@ -227,7 +229,9 @@ final class Node: @unchecked Sendable {
             self.delivered = last.index
         }
         for item in work.items { self.database.add(item) }
-        if let retention = work.retention { self.core.truncated(self.storage.log.truncateHead(retention)) }
+        if let retention = work.retention {
+            self.core.truncated(self.storage.log.truncateHead(retention), now: self.instant)
+        }
     }
 
     private func lead() {
@@ -247,6 +251,7 @@ final class Node: @unchecked Sendable {
         for done in actions.done { done() }
         for node in actions.snapshotsNeeded { self.beginSnapshot(to: node) }
         for number in actions.droppedStreams { self.abandonSnapshot(number) }
+        if let term = actions.abandonsSnapshotsBefore { self.abandonReception(before: term) }
         for notice in actions.notices {
             switch notice {
             case .noMajority: self.cluster.checks.count("periods without a majority")
@@ -254,6 +259,8 @@ final class Node: @unchecked Sendable {
             case .cannotCommit: self.cluster.checks.count("leaders that could not commit")
             case .logCannotGrow: self.cluster.checks.count("full disks")
             case .logCanGrow: self.cluster.checks.count("full disks with space again")
+            case .logStalled: self.cluster.checks.count("leaders with stalled disks")
+            case .writesSlowed: self.cluster.checks.count("writes slowed down")
             case .logLimitReached: self.cluster.checks.count("members dropped from the log")
             case .restored(let id, _): self.foundRestored(id)
             }
@@ -287,7 +294,10 @@ final class Node: @unchecked Sendable {
             throw self.core.rejection(because: error, size: size, now: self.instant)
         }
         // In a real node, the thread would wait for the disk. Here, the database tries again.
-        guard isPrepared else { throw .queueFull }
+        guard isPrepared else {
+            self.core.waitedForSpace(now: self.instant)
+            throw .queueFull
+        }
         try self.core.propose(command, term: term, now: self.instant, completion: completion)
     }
 

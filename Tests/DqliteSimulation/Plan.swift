@@ -103,6 +103,12 @@ package struct Plan: Sendable {
     /// The average number of read-only transactions in ten. The other transactions consist of random reads and writes.
     package var reads = 5
     package var batchesInFlight = 1
+    /// Whether the real engine has more batches in flight while commits are slow.
+    package var pacesBatches = false
+    /// The number of pages above which the real engine splits a batch into parts, or `nil` if it never does.
+    package var partPages: Int?
+    /// Whether a minority of the voters has a fault that does not end, after all other faults have stopped.
+    package var hasLastingFault = false
     /// How long it takes to apply committed entries.
     package var applyDelay: ClosedRange<VirtualTime> = .zero...(.milliseconds(1))
     package var slowApplyDelay: ClosedRange<VirtualTime> = .milliseconds(5)...(.milliseconds(200))
@@ -240,6 +246,9 @@ extension Plan {
             self.changeInterval = nil
         }
         self.readsFiles = random.once(in: 2)
+        self.partPages = random.pick([nil, 1, 2, 4])
+        self.pacesBatches = random.once(in: 2)
+        self.hasLastingFault = random.once(in: 2)
     }
 
     /// Returns the same plan for the real engine, with larger size limits because its pages are larger.

@@ -45,6 +45,7 @@ package struct Trial {
     package mutating func run() -> Result {
         let cluster = self.cluster
         cluster.run(until: cluster.plan.duration)
+        if !cluster.checks.hasViolation, cluster.plan.hasLastingFault { self.survive() }
         if !cluster.checks.hasViolation { self.converge() }
         if !cluster.checks.hasViolation { self.readAll() }
         if !cluster.checks.hasViolation { self.checkHistory() }
@@ -56,6 +57,22 @@ package struct Trial {
             seed: cluster.seed, violation: cluster.checks.violation, time: cluster.now,
             convergence: self.convergence, counts: cluster.checks.counts, digest: cluster.checks.digest,
             nodes: nodes)
+    }
+
+    /// Replaces all faults with lasting ones of a minority. If it is not certain which nodes are intact voters, lets
+    /// the cluster recover first.
+    private mutating func survive() {
+        let cluster = self.cluster
+        var voters = Array(cluster.hosts.prefix(cluster.plan.voters))
+        if cluster.hasFixedVoters {
+            cluster.stopFaults()
+        } else {
+            self.converge()
+            guard !cluster.checks.hasViolation, let raft = cluster.leader?.node?.core.raft else { return }
+            voters = cluster.hosts.filter { raft.configuration.isVoter($0.id) }
+            cluster.resumeClients()
+        }
+        cluster.requireProgress(despiteMinorityOf: voters)
     }
 
     /// Stops all faults and waits until the cluster has recovered: there is a leader, clients get responses, and all

@@ -36,7 +36,7 @@ import Testing
             "checkpoints", "elections", "kills", "leadership transfers", "membership changes", "pauses",
             "power failures",
             "reads by followers", "reads by lease", "reads by read index", "snapshots installed", "transactions",
-        ] {
+        ] + (usesEngine ? ["parts"] : []) {
             #expect(counts[event, default: 0] > 0 || seeds.count < 6, "no \(event)")
         }
     }
@@ -95,6 +95,18 @@ import Testing
         for event in ["damaged logs replaced", "damaged databases replaced", "restored disks"] {
             #expect(counts[event, default: 0] > 0 || seeds.count < 4, "no \(event)")
         }
+    }
+
+    @Test func majorityMakesProgressDespiteLastingFaults() async {
+        let results = await onOwnThread {
+            (1...6 as ClosedRange<UInt64>).map { seed in
+                var plan = Plan()
+                (plan.changeInterval, plan.duration, plan.hasLastingFault) = (nil, .seconds(2), true)
+                var trial = Trial(seed: seed, plan: plan)
+                return trial.run()
+            }
+        }
+        for result in results { #expect(result.violation == nil && result.counts["lasting faults"] == 1, "\(result)") }
     }
 
     /// Clients that stop waiting before a response can arrive must not make the cluster look unavailable.

@@ -47,13 +47,19 @@ struct BankWorkload: Workload {
         let to = (from + 1 + random.below(Self.accounts - 1)) % Self.accounts
         let amount = 1 + random.below(20)
         let action = BankAction.transfer(number: number, from: from, to: to, amount: amount)
+        // Some transfers are too large for one entry of the log.
+        let ballast = [
+            "CREATE TABLE IF NOT EXISTS ballast (a)", "REPLACE INTO ballast (rowid, a) VALUES (1, randomblob(2500000))",
+        ]
+        let isLarge = random.once(in: 30)
         await self.recorder.perform(client: client.number, isWrite: true, action) {
             if inOneRequest {
-                try await client.client.transact([
-                    "UPDATE account SET balance = balance - \(amount) WHERE number = \(from)",
-                    "UPDATE account SET balance = balance + \(amount) WHERE number = \(to)",
-                    "INSERT INTO ledger (number) VALUES (\(number))",
-                ])
+                try await client.client.transact(
+                    [
+                        "UPDATE account SET balance = balance - \(amount) WHERE number = \(from)",
+                        "UPDATE account SET balance = balance + \(amount) WHERE number = \(to)",
+                        "INSERT INTO ledger (number) VALUES (\(number))",
+                    ] + (isLarge ? ballast : []))
                 return action
             }
             try await client.client.withTransaction { transaction in

@@ -39,6 +39,12 @@ struct sqlite3;
 /// The page size in bytes. It is the same for all databases and on all replicas.
 #define RP_PAGE_SIZE 4096
 
+/// The largest number of pages in a transaction, which is 16 GiB.
+#define RP_MAXIMUM_TRANSACTION_PAGES 4194304
+
+/// The approximate memory for a page that is in a spill file, in bytes.
+#define RP_SPILLED_PAGE_SIZE 128
+
 /// The extended result code of every operation on an overlay that is doomed or missing. It usually means that this node
 /// is not, or is no longer, the leader. The value is SQLITE_IOERR | (40 << 8), as in dqlite.
 #define RP_NOT_LEADER 10250
@@ -77,15 +83,22 @@ void rp_quota_release(rp_quota *quota);
 int64_t rp_quota_used(rp_quota *quota);
 /// Returns `true` if a write on this thread has failed because of a quota since the last call.
 bool rp_quota_take_hit(void);
+/// Returns `true` if a write on this thread has failed because the disk is full since the last call.
+bool rp_take_disk_full(void);
 
 typedef struct rp_options {
     /// The maximum number of pages that one transaction may write. A larger transaction fails with SQLITE_FULL. 0 means
     /// 16384 (64 MiB).
     uint32_t maximum_transaction_pages;
+    /// The number of pages that a transaction keeps in memory. Further ones go to a spill file next to the database,
+    /// until `rp_shed` frees them. 0 means 4096 (16 MiB).
+    uint32_t memory_pages;
     /// Replacements for the system calls, or NULL. `rp_open` copies them.
     const rp_file_calls *file_calls;
     /// The quota for temporary files, or NULL for no limit. The database keeps a reference to it.
     rp_quota *quota;
+    /// Whether temporary files may exceed the quota by twice the size of this database.
+    bool quota_grows;
     /// The schema version (PRAGMA schema_version) of the database while the file does not exist. SQLite recognizes
     /// schema changes by this number. If a database is deleted and created again, use another number.
     uint32_t schema_version;
@@ -137,6 +150,7 @@ typedef struct rp_statistics {
     uint32_t uncut_pages;            // pages in the uncut batch
     uint32_t batches_in_flight;      // batches that were cut but not applied
     uint32_t connections;            // open connections, on all views
+    uint32_t spill_files;            // open spill files
     uint64_t page_buffers;           // page images in memory, in all views and batches
     uint64_t rejected_recoveries;    // attempts by SQLite to recover or checkpoint the WAL; 0 in a healthy node
     uint64_t rejected_frame_writes;  // attempts by SQLite to overwrite a captured frame; 0 in a healthy node
@@ -272,6 +286,9 @@ void rp_overlay_doom(rp_database *database);
 /// or SQLITE_FULL. After these errors, the overlay is unchanged. Returns RP_NOT_LEADER if there is no overlay.
 int rp_overlay_rebuild(rp_database *database);
 
+/// Replaces `rp_options.maximum_transaction_pages`.
+void rp_set_transaction_limit(rp_database *database, uint32_t pages);
+
 /// Returns the number of pages in the uncut batch. If this number exceeds the caller's limit, the lane must not run
 /// more transactions until the next cut.
 uint32_t rp_uncut_pages(rp_database *database);
@@ -292,9 +309,10 @@ typedef struct rp_page_image {
 
 /// Returns the number of pages in the batch.
 uint32_t rp_batch_count(const rp_batch *batch);
-/// Returns the page at `position`. Pages are in ascending order of their numbers, without duplicates. The bytes are
-/// valid until the batch is released.
-rp_page_image rp_batch_page(const rp_batch *batch, uint32_t position);
+/// Returns the number of the page at `position`. The numbers of a batch that was cut ascend, without duplicates.
+uint32_t rp_batch_number(const rp_batch *batch, uint32_t position);
+/// Copies the page at `position`, which may wait for the disk. Returns SQLITE_IOERR_READ.
+int rp_batch_read(const rp_batch *batch, uint32_t position, void *bytes);
 /// Returns the size of the database after the batch, in pages.
 uint32_t rp_batch_commit_size(const rp_batch *batch);
 /// Returns the sequence number of the last transaction in the batch.
@@ -306,6 +324,15 @@ uint64_t rp_batch_term(const rp_batch *batch);
 void rp_batch_release(rp_batch *batch);
 
 // MARK: Apply
+
+/// Returns an empty batch for a transaction that arrives in parts, or NULL if out of memory. It has no effect until
+/// `rp_apply_batch`. Release it with `rp_batch_release`.
+rp_batch *rp_batch_begin(rp_database *database);
+
+/// Copies pages into such a batch. The size of the database is taken from page 1, as in `rp_apply`. Returns
+/// SQLITE_CORRUPT, SQLITE_NOMEM, SQLITE_FULL, or a SQLITE_IOERR code. After an error, the batch is unchanged.
+/// - may_spill: If `false`, the pages stay in memory even if the batch has more than `rp_options.memory_pages`.
+int rp_batch_add(rp_batch *batch, uint32_t count, const rp_page_image *pages, bool may_spill);
 
 /// Applies a batch of this database to the committed view, without copying its pages. Apply batches in flight in the
 /// order in which they were cut. After the overlay is doomed, its batches may be applied like any other entry. Readers
@@ -354,7 +381,7 @@ void rp_backfill_end(rp_database *database, bool completed);
 int rp_reset(rp_database *database, uint32_t maximum_wait);
 
 /// Frees the buffers of pages that are in the database file, even if snapshots still need their frames. Readers then
-/// read these pages from the file. About 40 bytes per frame remain in memory.
+/// read these pages from the file. About 24 bytes per frame remain in memory.
 void rp_shed(rp_database *database);
 
 #ifdef __cplusplus

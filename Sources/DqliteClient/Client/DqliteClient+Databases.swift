@@ -49,6 +49,32 @@ extension DqliteClient {
         }
     }
 
+    /// Imports a SQLite file, such as a backup, into the running cluster. This requires the protobuf encoding.
+    ///
+    /// The leader checks the file, and replicates it as one transaction. Clients see either the old content of the
+    /// database or the new one. The call is not repeated if the leader fails. If the task is canceled when the
+    /// transaction is already being replicated, the call waits for its outcome.
+    ///
+    /// - Parameters:
+    ///   - name: The name of the database.
+    ///   - path: The file, which no program may be writing. It does not change.
+    ///   - replacing: Whether to replace the database if it has tables. Otherwise, the call fails in that case.
+    ///   - timeout: The time limit for the leader, after it has received the file.
+    public func importDatabase(
+        named name: String, from path: String, replacing: Bool = false, timeout: Duration = .seconds(3600),
+        file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) {
+        try Self.checkIsPlain(name, file, line)
+        do throws(DqliteError) {
+            // Use another connection, so that the file delays no statements.
+            try await self.cluster.withLeader { leader throws(DqliteError) in
+                try await leader.importDatabase(name, from: path, replacing: replacing, timeout: timeout)
+            }
+        } catch {
+            throw error.at(file: file, line: line)
+        }
+    }
+
     /// Returns a client for another database that shares the connections of this one.
     package func sharingConnections(with database: String) -> DqliteClient {
         var configuration = self.configuration

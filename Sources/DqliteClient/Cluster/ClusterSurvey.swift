@@ -145,6 +145,11 @@ struct ClusterSurvey: Sendable {
             return "The leader at \(leader.address) does not respond. If it has failed, the others notice that within "
                 + "seconds. Otherwise, use an address at which it can be reached from here."
         }
+        let full = voters.filter { $0.health == .failing && $0.problem?.contains("cannot grow") == true }.map(\.address)
+        guard full.isEmpty else {
+            return "The cluster serves no clients. Free some disk space on \(full.joined(separator: " and ")). "
+                + #"See "A disk is full" in docs/operations.md."#
+        }
         let able = voters.count { $0.health != .down && $0.health != .failing }
         let missing = voters.count / 2 + 1 - able
         guard missing > 0 else {

@@ -8,6 +8,8 @@ extension DqliteClient {
     /// also records it in the table `dqlite_migration`, so it is applied once or not at all, even if the leader fails
     /// or several programs migrate at the same time.
     ///
+    /// If this takes long, it logs every 5 seconds which migration runs, or that it waits for another program.
+    ///
     /// Foreign keys are not enforced while a migration runs, so that it can rebuild a table without deleting the rows
     /// that refer to it. Instead, the migration fails if any foreign key is violated at its end.
     ///
@@ -32,11 +34,15 @@ extension DqliteClient {
             {
                 return
             }
-            while let step = try await self.runNextStep(of: plan, &attempts) {
+            let progress = MigrationProgress(on: self.board.eventLoop, logger: self.logger)
+            defer { progress.end() }
+            while let step = try await self.runNextStep(of: plan, &attempts, progress) {
                 plan.finished(step)
                 let names: Logger.Metadata = ["name": "\(step.migrations[step.migrations.count - 1].name)"]
                 switch step.kind {
-                case .apply: self.logger.debug("Applied a migration", metadata: names)
+                case .apply:
+                    self.logger.log(
+                        level: progress.hasLogged ? .notice : .debug, "Applied a migration", metadata: names)
                 case .applyLate: self.logger.warning("Applied a migration after later ones", metadata: names)
                 case .record: self.logger.notice("Recorded the migrations of an imported database", metadata: names)
                 }
@@ -48,13 +54,15 @@ extension DqliteClient {
 
     /// Runs the next step and returns it, or returns `nil` if there is none.
     private func runNextStep(
-        of plan: MigrationPlan, _ attempts: inout Attempts
+        of plan: MigrationPlan, _ attempts: inout Attempts, _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
         while true {
+            progress.wait()
             let session = try await self.openSession(&attempts)
             defer { withExtendedLifetime(session) {} }
             do throws(DqliteError) {
-                let step = try await self.runNextStep(of: plan, on: session.connection, until: attempts.deadline)
+                let step = try await self.runNextStep(
+                    of: plan, on: session.connection, until: attempts.deadline, progress)
                 await session.connection.close()
                 return step
             } catch {
@@ -68,7 +76,8 @@ extension DqliteClient {
     }
 
     private func runNextStep(
-        of plan: MigrationPlan, on connection: DqliteConnection, until deadline: NIODeadline
+        of plan: MigrationPlan, on connection: DqliteConnection, until deadline: NIODeadline,
+        _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
         // SQLite ignores this PRAGMA inside a transaction. The setting lasts until the session ends.
         try await connection.execute("PRAGMA foreign_keys = OFF")
@@ -78,10 +87,12 @@ extension DqliteClient {
                 guard let step = try plan.next(after: history) else { return nil }
                 try await history.createTable(in: transaction)
                 for migration in step.migrations {
+                    progress.begin(migration.name, "Applying a migration")
                     if step.kind != .record {
                         try await self.apply(migration, in: transaction, until: deadline)
                     }
                     try await history.record(migration, in: transaction)
+                    progress.begin(migration.name, "Replicating a migration")
                 }
                 return step
             }

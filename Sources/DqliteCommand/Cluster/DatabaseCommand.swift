@@ -53,7 +53,7 @@ struct DatabaseCommand: ParsableCommand {
 extension ClusterOptions {
     /// Opens no database, for which the client may lack the permission. Throws an error if the addresses belong to
     /// several clusters, of which a client would choose any.
-    fileprivate func withLeader<Value>(_ body: (DqliteConnection) async throws(DqliteError) -> Value) async throws
+    func withLeader<Value>(_ body: (DqliteConnection) async throws(DqliteError) -> Value) async throws
         -> Value
     {
         try await self.withCluster { cluster in

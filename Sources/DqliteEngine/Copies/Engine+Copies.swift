@@ -1,7 +1,7 @@
 public import DqliteProtocol
 internal import DqliteRaft
 
-/// Copies and deletes whole databases.
+/// Copies, imports, and deletes whole databases.
 extension Engine {
     /// Deletes a database on all nodes. Sessions that use it see an empty database from then on, and can create new
     /// tables. Each node removes the file when no session uses the database anymore.
@@ -16,12 +16,35 @@ extension Engine {
             guard session.database.exists else {
                 return session.close { completion(.failure(Self.notFound(session.database.name))) }
             }
-            session.deleteDatabase(
-                sink: DatabaseDeletion { result in session.close { completion(result) } })
+            session.replaceDatabase(
+                with: .nothing, sink: ReplacementSink { result in session.close { completion(result) } })
         } catch {
             self.clock.perform { completion(.failure(error)) }
         }
     }
+
+    /// Gives a database the content of a file on all nodes, in one transaction. `completion` is called on a thread of
+    /// the engine, with the errors of a write.
+    ///
+    /// - Parameters:
+    ///   - path: A file that ``PlainDatabase/prepare(_:orCopyTo:interruption:)`` has returned.
+    ///   - replacing: Whether the database may have tables.
+    package func importDatabase(
+        _ name: String, from path: String, replacing: Bool, interruption: PlainDatabase.Interruption,
+        completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
+    ) {
+        do throws(EngineError) {
+            let session = try self.openSession(database: name, encoding: .protobuf, isStateless: true)
+            session.replaceDatabase(
+                with: .file(path, replacesContent: replacing, interruption),
+                sink: ReplacementSink { result in session.close { completion(result) } })
+        } catch {
+            self.clock.perform { completion(.failure(error)) }
+        }
+    }
+
+    /// See ``EngineConfiguration/lacksSpace``.
+    package func lacksSpace() { self.configuration.lacksSpace() }
 
     /// Copies a database with all its committed changes into a temporary file. `completion` is called on a thread of
     /// the engine.

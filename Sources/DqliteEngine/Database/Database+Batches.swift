@@ -12,13 +12,18 @@ extension Database {
     ///
     /// - Returns: `true` if the overlay accepts more transactions now. If `false`, the lane is woken later.
     func maintainOverlay() -> Bool {
-        while let cut = self.nextBatch(), self.propose(cut) {}
-        let (generation, hasOverlay, wantsRebuild, isBusy, holdsWriters) = self.state.withLock {
+        let configuration = self.parts.configuration
+        self.pager.limitTransactions(toPages: configuration.transactionLimit / 4096)
+        while let cut = self.nextCut(), self.propose(cut) {}
+        let (generation, hasOverlay, wantsRebuild, isBusy, holdsWriters, due, isAbandoned) = self.state.withLock {
             (
                 $0.generation, $0.hasOverlay, $0.checkpoint.wantsRebuild, $0.inFlight > 0 || $0.held != nil,
-                $0.checkpoint.holdsWriters || $0.isPaused || ($0.writes.isFull && $0.hasOverlay)
+                $0.checkpoint.holdsWriters || $0.isPaused || ($0.writes.isFull && $0.hasOverlay),
+                $0.held == nil ? $0.pace.due(inFlight: $0.inFlight) : nil, $0.unfinishedTerm != nil && $0.held == nil
             )
         }
+        if isAbandoned { self.proposeDiscard() }
+        if let due, hasOverlay, self.pager.uncutPages > 0 { self.wakeLane(at: due) }
         if hasOverlay, !self.pager.hasOverlay {
             let loss = OverlayLoss.noSpace("out of memory for changes to \(self.name)")
             // Report the loss only if no other thread is already discarding the overlay.
@@ -32,46 +37,68 @@ extension Database {
             }
         }
         if holdsWriters { return false }
-        return !isBusy || self.pager.uncutPages < self.parts.configuration.maximumTransactionSize / 4096
+        let limit = min(
+            configuration.maximumTransactionSize, configuration.maximumEntrySize, configuration.hardMemoryLimit / 2)
+        return !isBusy || self.pager.uncutPages < limit / 4096
     }
 
-    /// A batch to propose, and the state of the database when ``nextBatch()`` returned it.
+    /// An entry to propose, and the state of the database when ``nextCut()`` returned it.
     private struct Cut {
         var batch: Batch
+        var part: Part
+        var command: [UInt8]?
         /// The term in which this node was the leader. It can differ from the term of the batch.
         var term: Term
         var generation: UInt64
         /// The sequence number of the newest transaction that was proposed before this batch.
         var previous: UInt64
+        var start: Instant
     }
 
-    /// Returns the batch to propose next, or `nil` if there is none or the maximum number is in flight.
-    private func nextBatch() -> Cut? {
+    /// The number of parts that a database has in flight.
+    private static let partsInFlight = 8
+
+    /// Returns the entry to propose next, or `nil` if there is none or the maximum number is in flight.
+    private func nextCut() -> Cut? {
         self.state.withLock { state in
-            guard state.hasOverlay, let term = state.term, state.inFlight < self.parts.configuration.batchesInFlight,
-                let batch = state.held.take() ?? self.pager.cut(with: &state.writes)
+            guard state.hasOverlay, let term = state.term else { return nil }
+            let limit =
+                state.held?.part.isFirst == false ? Self.partsInFlight : self.parts.configuration.batchesInFlight
+            guard
+                state.inFlight < limit
+                    || state.pace.due(inFlight: state.inFlight).map({ $0 <= self.parts.clock.now }) == true,
+                let next = state.held.take() ?? self.pager.cut(with: &state.writes).map(self.firstPart)
             else { return nil }
-            let previous = state.proposedSequence
+            let (previous, now) = (state.proposedSequence, self.parts.clock.now)
             state.inFlight += 1
-            state.proposedSequence = batch.lastSequence
-            return Cut(batch: batch, term: term, generation: state.generation, previous: previous)
+            state.pace.proposed(at: now, isPart: next.part.count > 1)
+            if next.part.isLast {
+                state.proposedSequence = next.batch.lastSequence
+            } else {
+                state.held = HeldPart(batch: next.batch, part: next.part.next)
+            }
+            return Cut(
+                batch: next.batch, part: next.part, command: next.command, term: term, generation: state.generation,
+                previous: previous, start: now)
         }
     }
 
-    /// Proposes a batch.
+    /// Proposes an entry.
     ///
-    /// - Returns: `true` if the next batch may be proposed immediately.
-    private func propose(_ cut: Cut) -> Bool {
-        let (batch, term) = (cut.batch, cut.term)
-        guard let command = try? FramesCommand.bytes(of: batch, in: self.name) else {
-            preconditionFailure("a database name contains no NUL, and the page size is constant")
-        }
+    /// - Returns: `true` if the next one may be proposed immediately.
+    private func propose(_ next: Cut) -> Bool {
+        var cut = next
+        let command = cut.command.take() ?? FramesCommand.bytes(of: cut.part, of: cut.batch, in: self.name)
         do throws(ProposalRejection) {
             // A batch records the term of its overlay, so that pages from one term are never proposed in another.
             guard self.isOfItsTerm(cut) else { throw .notLeader }
-            try self.parts.replicator.propose(command, term: term) { self.completed(cut, $0) }
+            guard let command else { throw .failed("cannot read the pages of a large transaction from the disk") }
+            if cut.part.isFirst, next.command == nil { try self.checkSpace(for: cut.batch) }
+            try self.parts.replicator.propose(command, term: cut.term) { [cut] in self.completed(cut, $0) }
+            self.state.withLock { $0.unfinishedTerm = cut.part.isLast ? nil : cut.term }
             return true
         } catch {
+            cut.command = command
             self.rejected(cut, because: error)
             return false
         }
@@ -91,8 +118,8 @@ extension Database {
         let dropped = self.state.withLock { state -> [Gates.Waiter]? in
             state.proposedSequence = cut.previous
             state.inFlight -= 1
-            if rejection == .queueFull, state.hasOverlay, state.term?.rawValue == cut.batch.term {
-                state.held = cut.batch
+            if rejection == .queueFull, state.generation == cut.generation, state.term?.rawValue == cut.batch.term {
+                state.held = HeldPart(batch: cut.batch, part: cut.part, command: cut.command)
                 return nil
             }
             // Remove the waiting sessions under the same lock, because another overlay can begin as soon as this batch
@@ -112,6 +139,7 @@ extension Database {
     private func completed(_ cut: Cut, _ result: Result<LogIndex, ReplicationFailure>) {
         let batch = cut.batch
         switch result {
+        case .success(let index) where !cut.part.isLast: self.committed(cut.part, of: batch, at: index)
         case .success(let index):
             let code = self.pager.apply(batch, at: index.rawValue)
             guard code.value == SQLITE_OK else {
@@ -122,20 +150,25 @@ extension Database {
             self.noteExistence()
             let (receipts, digest) = (batch.receipts, self.pager.digest)
             if receipts.count > 0 { self.parts.receipts.add(receipts.bytes, of: DatabaseKey(self.name), at: index) }
-            let (waiters, alarm) = self.state.withLock { state in
+            let (waiters, alarm, isHolding) = self.state.withLock { state in
                 state.inFlight -= 1
                 state.writes.applied(receipts.count)
+                let now = self.parts.clock.now
+                if self.parts.configuration.pacesBatches, cut.part.count == 1 {
+                    state.pace.commitTime = now - cut.start
+                }
                 let alarm = state.applied(
-                    index, digest: digest, now: self.parts.clock.now,
+                    index, digest: digest, now: now,
                     idleLimit: self.parts.configuration.checkpointIdleLimit)
                 state.appliedSequence = max(state.appliedSequence, batch.lastSequence)
-                return (state.gates.take(through: state.appliedSequence), alarm)
+                return (state.gates.take(through: state.appliedSequence), alarm, state.held != nil)
             }
             // Start the next batch before notifying clients of this one. The lane itself picks up transactions that
             // finish later.
-            if self.lane.isHalted || self.pager.uncutPages > 0 { self.lane.wake() }
+            if self.lane.isHalted || self.pager.uncutPages > 0 || isHolding { self.lane.wake() }
             for waiter in waiters { waiter.session.commitReached(waiter.ticket, .committed) }
             self.applied(alarm: alarm)
+            if cut.part.count > 1 { self.report(cut.part, of: batch) }
         case .failure(let failure):
             self.lose(cut, OverlayLoss(failure))
         }
@@ -147,8 +180,9 @@ extension Database {
         self.doomOverlay(loss, generation: cut.generation, endingTerm: Term(cut.batch.term))
         let waiters = self.state.withLock { state in
             state.inFlight -= 1
-            return state.gates.take(through: cut.batch.lastSequence)
+            return state.gates.take(through: cut.part.isLast ? cut.batch.lastSequence : cut.previous)
         }
+        self.dropAbandonedParts()
         for waiter in waiters { waiter.session.commitReached(waiter.ticket, .unknown(loss)) }
         self.lane.wake()
     }
@@ -197,7 +231,7 @@ extension Database {
 
     /// Applies an entry that does not belong to a batch in flight, for example an entry from another leader. Call this
     /// only while there is no overlay.
-    func apply(_ pages: [rp_page_image], at index: LogIndex) throws(EngineError) {
+    func apply(_ pages: [rp_page_image], _ part: Part, at index: LogIndex) throws(EngineError) {
         // Skip an entry that was applied before, or that the file already contained when it was opened.
         if index <= self.state.withLock({ $0.appliedIndex }) { return }
         // Wait if pages arrive faster than the disk can store them.
@@ -205,7 +239,14 @@ extension Database {
             while self.state.withLock({ $0.checkpoint.holdsWriters }) { _ = self.settled.wait(atMost: .seconds(1)) }
         }
         try self.checkDamage()
-        let code = self.pager.apply(pages, at: index.rawValue)
+        if part.isFirst { self.discardParts() }
+        let code: ResultCode
+        if part.count == 1 {
+            code = self.pager.apply(pages, at: index.rawValue)
+        } else {
+            guard let batch = try self.collect(pages, part, at: index) else { return }
+            code = self.pager.apply(batch, at: index.rawValue)
+        }
         guard code.value == SQLITE_OK else {
             throw EngineError(
                 code: UInt64(code.value), message: "entry \(index) cannot be applied to \(self.path): \(code.text)")

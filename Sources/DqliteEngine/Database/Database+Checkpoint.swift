@@ -15,7 +15,7 @@ extension Database {
     func applied(alarm: Instant?) {
         let statistics = self.pager.statistics
         let now = self.parts.clock.now
-        let isAboveBound = Int(statistics.page_buffers) * 4096 >= self.policy.hardMemoryLimit
+        let isAboveBound = statistics.memory >= self.policy.hardMemoryLimit
         // Do not count frames that are already in the file and that only a reader keeps in memory.
         let frames = Int(statistics.committed_frames) - Int(statistics.backfilled_frames)
         let isDue = frames >= self.policy.checkpointPages || isAboveBound
@@ -41,13 +41,13 @@ extension Database {
 
     /// Returns `true` if there are so many pages in memory that writers must wait, even if no checkpoint can run.
     private func isFarAboveBound(_ statistics: rp_statistics) -> Bool {
-        Int(statistics.page_buffers) * 4096 >= 2 * self.policy.hardMemoryLimit
+        statistics.memory >= 2 * self.policy.hardMemoryLimit
     }
 
     /// The usual pause after a checkpoint that made no progress.
     private static let pause = Duration.milliseconds(100)
 
-    /// Lets the engine try again to remove the file of a deleted database.
+    /// Lets the engine release entries soon, and try again to remove the file of a deleted database.
     func retryRemoval() {
         self.state.withLock { $0.checkpoint.awaitsRemoval = true }
         self.setAlarm(at: self.parts.clock.now + Self.pause)
@@ -81,11 +81,11 @@ extension Database {
         // If the file is complete and no reader needs the WAL, this resets the WAL, which frees all of its memory.
         if self.pager.statistics.committed_frames > 0 { _ = self.pager.reset(waitingAtMost: 2000) }
         var statistics = self.pager.statistics
-        if Int(statistics.page_buffers) * 4096 > self.policy.softMemoryLimit {
+        if statistics.memory > self.policy.softMemoryLimit || statistics.spill_files > 0 {
             self.pager.shed()
             statistics = self.pager.statistics
         }
-        let isAboveBound = Int(statistics.page_buffers) * 4096 > self.policy.hardMemoryLimit
+        let isAboveBound = statistics.memory > self.policy.hardMemoryLimit
         // If pages are waiting for this node's log to become durable, closing a snapshot would not help.
         if isAboveBound, !hasProgressed,
             self.parts.replicator.durableIndex >= self.state.withLock({ $0.appliedIndex })

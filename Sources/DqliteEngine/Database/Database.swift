@@ -63,9 +63,18 @@ final class Database: AlarmTarget {
         var isPaused = false
         /// Increases when an overlay begins and when it is discarded.
         var generation: UInt64 = 0
+        /// The number of proposed entries whose outcome is not known yet.
         var inFlight = 0
-        /// A batch that was cut, and that the replicator has not accepted yet.
-        var held: Batch?
+        /// The next entry of a batch that was cut.
+        var held: HeldPart?
+        var pace = BatchPace()
+        /// The term of a batch of which some parts are proposed, but not the last one.
+        var unfinishedTerm: Term?
+        /// The committed parts of a batch whose last part is not committed yet.
+        var parts: CommittedParts?
+        /// Whether the next alarm wakes the lane.
+        var wakesLane = false
+        var isClosing = false
         /// The sequence number of the newest transaction that was proposed.
         var proposedSequence: UInt64 = 0
         /// The sequence number of the newest transaction that was applied.
@@ -80,6 +89,12 @@ final class Database: AlarmTarget {
         var checkpoint = CheckpointState()
         var digests = DigestHistory()
 
+        /// The lowest index that the log must keep for this database, or `nil` if it needs no entry.
+        var oldestNeeded: LogIndex? { self.checkpoint.oldestUnsaved ?? self.parts?.first }
+
+        /// Whether the database must stay open, because the log has an unfinished batch for it.
+        var hasUnfinishedBatch: Bool { self.parts != nil || self.unfinishedTerm != nil }
+
         /// Records an applied entry. One call changes all properties, so that a thread that sees the new
         /// ``appliedIndex`` also sees that the file lacks the entry.
         ///
@@ -92,7 +107,7 @@ final class Database: AlarmTarget {
             let before = self.checkpoint.idleDeadline
             self.appliedIndex = index
             self.newestEntry = index
-            self.checkpoint.applied(index, now: now, idleLimit: idleLimit)
+            self.checkpoint.applied(self.parts.take()?.first ?? index, now: now, idleLimit: idleLimit)
             return before == nil ? self.checkpoint.idleDeadline : nil
         }
     }
@@ -136,8 +151,8 @@ final class Database: AlarmTarget {
         // same name.
         let schemaVersion = parts.configuration.time == nil ? UInt32.random(in: 0...UInt32(Int32.max)) : 0
         self.pager = try Pager(
-            path: self.path, maximumTransactionPages: parts.configuration.maximumTransactionSize / 4096,
-            schemaVersion: schemaVersion,
+            path: self.path, maximumTransactionPages: parts.configuration.transactionLimit / 4096,
+            memoryPages: parts.configuration.memoryPages, schemaVersion: schemaVersion,
             temporaryFiles: parts.temporaryFiles, fileCalls: parts.configuration.fileCalls?.calls, checkpoint: progress,
             checksumPath: self.checksumPath, skipsVerification: parts.configuration.skipsVerification)
         self.existsFlag = Atomic(exists)
@@ -215,8 +230,13 @@ final class Database: AlarmTarget {
         for (session, expiry) in expired { session?.writeLockTimedOut(expiry) }
         self.checkpointAlarm(now: now)
         self.closeUnusedReaders(now: now)
-        // Propose a held batch again.
-        if self.state.withLock({ $0.held != nil }) { self.lane.wake() }
+        if self.state.withLock({ exchange(&$0.wakesLane, with: false) || $0.held != nil }) { self.lane.wake() }
+    }
+
+    /// Lets the lane propose what is waiting, at the latest at `instant`.
+    func wakeLane(at instant: Instant) {
+        self.state.withLock { $0.wakesLane = true }
+        self.setAlarm(at: instant)
     }
 
     /// Sets an alarm for a session.
@@ -345,6 +365,7 @@ final class Database: AlarmTarget {
                 session.abortTransaction(because: .overlayLost(loss), includingAutocommit: session.number == writer)
             }
         }
+        self.dropAbandonedParts()
         self.lane.wake()
         return lost != nil
     }
@@ -366,6 +387,7 @@ final class Database: AlarmTarget {
     /// Waits until the outcome of all writes is known, or until `end`, and then copies the remaining pages into the
     /// file. Close all sessions first.
     func finish(by end: Instant) {
+        self.state.withLock { $0.isClosing = true }
         self.lane.wake()
         self.settled.withLock {
             while self.isUnsettled, Instant.now < end { _ = self.settled.wait(atMost: end - .now) }
@@ -398,7 +420,8 @@ final class Database: AlarmTarget {
     /// - Returns: The last checkpoint of the file, or `nil` if the database stays open.
     func closeIfComplete() -> CheckpointProgress? {
         let position = self.state.withLock { state -> CheckpointProgress? in
-            guard state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken, !state.checkpoint.isFileRemoved
+            guard state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken, !state.checkpoint.isFileRemoved,
+                !state.hasUnfinishedBatch
             else { return nil }
             return state.checkpoint.progress
         }
@@ -412,6 +435,7 @@ final class Database: AlarmTarget {
     func close() -> Bool {
         self.doomOverlay(.leadershipLost)
         self.closeIdleReaders()
+        self.state.withLock { $0.parts = nil }
         return self.pager.close()
     }
 }

@@ -3,35 +3,59 @@ internal import DqliteProtocol
 package import DqliteRaft
 internal import DqliteWire
 
+/// The position of an entry among those of its batch.
+package struct Part: Equatable, Sendable {
+    var position = 0
+    var count = 1
+
+    package var isFirst: Bool { self.position == 0 }
+    package var isLast: Bool { self.position == self.count - 1 }
+    var next: Part { Part(position: self.position + 1, count: self.count) }
+}
+
 extension FramesCommand {
-    /// Encodes a batch as a command, inside a `WritesCommand` if it has receipts. The page images are copied only once,
-    /// directly from the pager.
-    static func bytes(of batch: Batch, in database: String) throws(WireEncodingError) -> [UInt8] {
-        let count = batch.pageCount
-        var numbers: [UInt64] = []
-        numbers.reserveCapacity(count)
-        for position in 0..<count { numbers.append(UInt64(batch.page(position).number)) }
+    /// Encodes a part of a batch as a command. The page images are copied only once, directly from the pager.
+    ///
+    /// - Parameter batch: The batch, or `nil` for a part without pages.
+    /// - Returns: `nil` if a page cannot be read from the disk.
+    static func bytes(of part: Part, of batch: Batch?, in database: String) -> [UInt8]? {
+        let total = batch?.pageCount ?? 0
+        let range = total * part.position / part.count..<total * (part.position + 1) / part.count
+        // Page 1 is the first of the batch, and belongs in the last part.
+        let positions = range.lazy.map { part.count == 1 ? $0 : ($0 + 1) % total }
         let head = FramesCommand(
-            name: database, isCommit: true, pageCount: UInt32(count), pageSize: UInt32(RP_PAGE_SIZE),
-            pageNumbers: numbers)
-        let outer = batch.receipts.count > 0 ? WritesCommand(receipts: batch.receipts.bytes) : nil
-        let headSize = try head.dqliteEncodedSize(revision: 0) + (outer?.dqliteEncodedSize(revision: 0) ?? 0)
-        let size = headSize + count * Int(RP_PAGE_SIZE)
-        return [UInt8](unsafeUninitializedCapacity: size) { memory, written in
+            name: database, isCommit: true, pageCount: UInt32(range.count), pageSize: UInt32(RP_PAGE_SIZE),
+            pageNumbers: positions.map { UInt64(batch?.number(at: $0) ?? 0) })
+        let outer = part.count > 1 ? PartCommand(position: UInt64(part.position), partCount: UInt64(part.count)) : nil
+        let writes = batch.flatMap { part.isLast && $0.receipts.count > 0 ? $0.receipts.bytes : nil }
+            .map { WritesCommand(receipts: $0) }
+        guard
+            let headSize = try? head.dqliteEncodedSize(revision: 0) + (outer?.dqliteEncodedSize(revision: 0) ?? 0)
+                + (writes?.dqliteEncodedSize(revision: 0) ?? 0)
+        else { preconditionFailure("a database name contains no NUL, and the page size is constant") }
+        let size = headSize + range.count * Int(RP_PAGE_SIZE)
+        let bytes = [UInt8](unsafeUninitializedCapacity: size) { memory, written in
             var writer = WordWriter(UnsafeMutableRawBufferPointer(memory))
             outer?.encodeDqlite(into: &writer, revision: 0)
+            writes?.encodeDqlite(into: &writer, revision: 0)
             head.encodeDqlite(into: &writer, revision: 0)
-            for position in 0..<count {
-                writer.bytes(UnsafeRawBufferPointer(start: batch.page(position).bytes, count: Int(RP_PAGE_SIZE)))
-            }
             written = writer.count
+            for position in positions {
+                guard batch?.read(at: position, into: memory.baseAddress! + written) == true else { return }
+                written += Int(RP_PAGE_SIZE)
+            }
         }
+        return bytes.count == size ? bytes : nil
     }
 }
 
-/// A decoded `FramesCommand` or `WritesCommand`. Its pages and receipts point into the encoded bytes and are valid only
-/// as long as those bytes. The generated decoder would copy the pages.
+/// A decoded `FramesCommand`, `WritesCommand`, or `PartCommand`. Its pages and receipts point into the encoded bytes
+/// and are valid only as long as those bytes. The generated decoder would copy the pages.
 struct FramesView {
+    /// The first two bytes of a `PartCommand`.
+    fileprivate static let partType: UInt64 = 0x0601
+
+    private(set) var part = Part()
     let database: String
     let pages: [rp_page_image]
     /// The encoded receipts, or `nil` for a `FramesCommand`.
@@ -41,6 +65,12 @@ struct FramesView {
         var reader = WordReader(bytes, message: "FramesCommand")
         // The first word contains format 1 and the type of the command.
         var type = try reader.word() & 0xffff
+        if type == Self.partType {
+            let (position, count) = (try reader.word(), try reader.word())
+            guard position < count, count <= UInt32.max else { throw reader.error(.invalidValue) }
+            self.part = Part(position: Int(position), count: Int(count))
+            type = try reader.word() & 0xffff
+        }
         self.receipts = type == 0x0501 ? try reader.blobBytes() : nil
         if type == 0x0501 { type = try reader.word() & 0xffff }
         guard type == 0x0201 else { throw reader.error(.invalidValue) }
@@ -70,6 +100,12 @@ struct FramesView {
 }
 
 extension Entry {
+    /// Whether the entry is one of several with the pages of a batch.
+    package var isPart: Bool {
+        self.kind == .command && self.data.count > 1
+            && UInt64(self.data[1]) << 8 | UInt64(self.data[0]) == FramesView.partType
+    }
+
     /// Whether this version knows how to apply the entry.
     package var isApplicable: Bool {
         guard self.kind == .command else { return true }
@@ -77,13 +113,13 @@ extension Entry {
     }
 
     /// The database that this entry changes, and whether it is empty afterwards, as after its deletion. `nil` if the
-    /// entry changes no database, or if this version cannot read it.
-    package var change: (database: DatabaseKey, leavesBlank: Bool)? {
+    /// entry changes no database, or if this version cannot read it. Only the last part of a batch makes the change.
+    package var change: (database: DatabaseKey, leavesBlank: Bool, part: Part)? {
         guard self.kind == .command else { return nil }
         return self.data.withUnsafeBytes { bytes in
             guard let frames = try? FramesView(bytes) else { return nil }
             let header = frames.pages.first { $0.number == 1 }?.bytes.assumingMemoryBound(to: UInt8.self)
-            return (DatabaseKey(frames.database), header.map(rp_header_is_blank) ?? false)
+            return (DatabaseKey(frames.database), header.map(rp_header_is_blank) ?? false, frames.part)
         }
     }
 }

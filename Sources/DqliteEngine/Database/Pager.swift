@@ -13,18 +13,22 @@ final class Pager: @unchecked Sendable {
 
     /// - Parameters:
     ///   - path: An absolute path without symbolic links.
+    ///   - memoryPages: The number of pages that a transaction keeps in memory, or 0 for the default.
     ///   - schemaVersion: The schema version of the database while the file does not exist.
     ///   - temporaryFiles: The quota for the temporary files of all connections, or `nil` for no limit.
     ///   - fileCalls: Replaces the system calls that change the file, if set.
     ///   - checkpoint: The last checkpoint of the file.
     ///   - checksumPath: The file that caches the checksums of the pages, or `nil`.
     init(
-        path: String, maximumTransactionPages: Int, schemaVersion: UInt32 = 0, temporaryFiles: TemporaryFiles? = nil,
+        path: String, maximumTransactionPages: Int, memoryPages: Int = 0, schemaVersion: UInt32 = 0,
+        temporaryFiles: TemporaryFiles? = nil,
         fileCalls: rp_file_calls? = nil, checkpoint: CheckpointProgress = CheckpointProgress(),
         checksumPath: String? = nil, skipsVerification: Bool = false
     ) throws(EngineError) {
         var options = rp_options()
         options.quota = temporaryFiles?.quota
+        options.quota_grows = temporaryFiles?.growsWithDatabase ?? false
+        options.memory_pages = UInt32(clamping: memoryPages)
         options.schema_version = schemaVersion
         options.maximum_transaction_pages = UInt32(clamping: maximumTransactionPages)
         options.done = checkpoint.done.rawValue
@@ -92,6 +96,7 @@ final class Pager: @unchecked Sendable {
     func beginOverlay(term: UInt64) -> ResultCode { ResultCode(rp_overlay_begin(self.handle, term)) }
     /// Whether there is an overlay. The pager discards an overlay that runs out of memory.
     var hasOverlay: Bool { rp_has_overlay(self.handle) }
+    func limitTransactions(toPages pages: Int) { rp_set_transaction_limit(self.handle, UInt32(clamping: pages)) }
     func doomOverlay() { rp_overlay_doom(self.handle) }
     func rebuildOverlay() -> ResultCode { ResultCode(rp_overlay_rebuild(self.handle)) }
     var uncutPages: Int { Int(rp_uncut_pages(self.handle)) }
@@ -101,6 +106,9 @@ final class Pager: @unchecked Sendable {
     func cut(with writes: inout UnsettledWrites) -> Batch? {
         rp_cut(self.handle).map { Batch($0, receipts: writes.takeForBatch()) }
     }
+
+    /// Returns an empty batch for a transaction that arrives in parts, or `nil` if there is no memory.
+    func beginBatch() -> Batch? { rp_batch_begin(self.handle).map { Batch($0) } }
 
     func apply(_ batch: Batch, at index: UInt64) -> ResultCode {
         ResultCode(rp_apply_batch(self.handle, batch.handle, index))
@@ -128,7 +136,7 @@ final class Pager: @unchecked Sendable {
 
 /// The newest images of all pages that a series of transactions changed on an overlay.
 ///
-/// @unchecked: a batch never changes.
+/// @unchecked: a batch that was cut never changes, and only the thread that applies entries adds pages to others.
 final class Batch: @unchecked Sendable {
     let handle: OpaquePointer
     /// The encoded receipts of the exactly-once writes among the transactions, and their number.
@@ -145,5 +153,25 @@ final class Batch: @unchecked Sendable {
     var lastSequence: UInt64 { rp_batch_last_sequence(self.handle) }
     var term: UInt64 { rp_batch_term(self.handle) }
     var transactions: Int { Int(rp_batch_transactions(self.handle)) }
-    func page(_ position: Int) -> rp_page_image { rp_batch_page(self.handle, UInt32(position)) }
+    /// The size of the database after the batch, in pages.
+    var commitSize: Int { Int(rp_batch_commit_size(self.handle)) }
+    func number(at position: Int) -> UInt32 { rp_batch_number(self.handle, UInt32(position)) }
+
+    /// Copies a page, which may wait for the disk. Returns `false` if it is unreadable.
+    func read(at position: Int, into memory: UnsafeMutableRawPointer) -> Bool {
+        rp_batch_read(self.handle, UInt32(position), memory) == SQLITE_OK
+    }
+
+    /// Copies pages into a batch from ``Pager/beginBatch()``.
+    func add(_ pages: [rp_page_image], maySpill: Bool) -> ResultCode {
+        ResultCode(rp_batch_add(self.handle, UInt32(pages.count), pages, maySpill))
+    }
+}
+
+extension rp_statistics {
+    /// The approximate memory for the pages of the database, in bytes.
+    var memory: Int {
+        let unsaved = self.spill_files > 0 ? Int(self.committed_frames) - Int(self.backfilled_frames) : 0
+        return Int(self.page_buffers) * Int(RP_PAGE_SIZE) + unsaved * Int(RP_SPILLED_PAGE_SIZE)
+    }
 }

@@ -7,7 +7,14 @@ final class TemporaryFiles: @unchecked Sendable {
     /// The pager's quota, or `nil` if there was no memory for it.
     let quota: OpaquePointer?
 
-    init(limit: Int) { self.quota = rp_quota_create(Int64(limit)) }
+    /// Whether a statement may exceed the limit by twice the size of its database.
+    let growsWithDatabase: Bool
+
+    init(limit: Int, growsWithDatabase: Bool = false) {
+        // Leave room for the growth.
+        self.quota = rp_quota_create(Int64(min(limit, .max / 2)))
+        self.growsWithDatabase = growsWithDatabase
+    }
 
     deinit { rp_quota_release(self.quota) }
 

@@ -16,7 +16,10 @@ extension PlainDatabase {
     package static func convert(
         _ file: String, to path: String, interruption: Interruption
     ) throws(EngineError) -> UInt64 {
-        try Self.read(file, interruption: interruption) { source throws(EngineError) in try source.copy(to: path) }
+        try Self.read(file, interruption: interruption) { source throws(EngineError) in
+            let (canEvaluateSchema, hasFormat) = try source.examine()
+            try source.copy(to: path, canEvaluateSchema: canEvaluateSchema, hasFormat: hasFormat)
+        }
         try PlainDatabase(path, options: "mode=rw", interruption: interruption).run("PRAGMA journal_mode = WAL")
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         defer { if descriptor >= 0 { close(descriptor) } }
@@ -32,6 +35,19 @@ extension PlainDatabase {
             let number = UInt32(checksums.values.count + 1)
             checksums.values.append(page.withUnsafeBytes { PageChecksums.checksum(of: $0, number: number) })
         }
+    }
+
+    /// Checks a database that nothing changes, and converts it if its pages do not have the format of a node.
+    ///
+    /// - Returns: `file` or `path`.
+    package static func prepare(
+        _ file: String, orCopyTo path: String, interruption: Interruption
+    ) throws(EngineError) -> String {
+        let source = try PlainDatabase(file, options: "mode=ro&immutable=1", interruption: interruption)
+        let (canEvaluateSchema, hasFormat) = try source.examine()
+        if hasFormat { return file }
+        try source.copy(to: path, canEvaluateSchema: canEvaluateSchema, hasFormat: false)
+        return path
     }
 
     /// Calls `body` with a connection that only reads. An ordinary one would create the two files of WAL mode.
@@ -81,7 +97,8 @@ extension PlainDatabase {
         return methods.xRead(file, &version, 1, 19) == SQLITE_OK && version == 2
     }
 
-    private func copy(to path: String) throws(EngineError) {
+    /// Throws an error if the database is damaged, or if no conversion gives it the format of a node.
+    private func examine() throws(EngineError) -> (canEvaluateSchema: Bool, hasFormat: Bool) {
         let canEvaluateSchema = try self.check()
         var reserved: CInt = -1
         sqlite3_file_control(self.handle, "main", SQLITE_FCNTL_RESERVE_BYTES, &reserved)
@@ -89,12 +106,16 @@ extension PlainDatabase {
             throw Self.failure("it contains UTF-16 or reserves space in its pages; send it as SQL with \"dqlite sql\"")
         }
         let hasFormat = try [self.number("PRAGMA page_size"), self.number("PRAGMA auto_vacuum")] == [4096, 0]
+        return (canEvaluateSchema, hasFormat)
+    }
+
+    private func copy(to path: String, canEvaluateSchema: Bool, hasFormat: Bool) throws(EngineError) {
         if canEvaluateSchema {
             do throws(EngineError) {
                 try self.run("PRAGMA page_size = 4096")
                 try self.run("PRAGMA auto_vacuum = NONE")
                 try self.run("VACUUM INTO '\(Self.uri(path))'")
-                return
+                return try self.correctPageSize(of: path)
             } catch {
                 // Unlike the check, VACUUM also needs the collations and functions that no index uses.
                 guard error.code == UInt64(SQLITE_ERROR) else { throw error }
@@ -107,6 +128,16 @@ extension PlainDatabase {
                     + "page_size = 4096; PRAGMA auto_vacuum = NONE; VACUUM INTO 'copy.db'\", and import the copy")
         }
         try self.copyPages(to: path)
+    }
+
+    /// VACUUM keeps the page size of an immutable database, so its copy needs another one.
+    private func correctPageSize(of path: String) throws(EngineError) {
+        let copy = try PlainDatabase(path, options: "mode=ro", interruption: self.interruption)
+        guard try copy.number("PRAGMA page_size") != 4096 else { return }
+        defer { unlink(path + ".new") }
+        try copy.run("PRAGMA page_size = 4096")
+        try copy.run("VACUUM INTO '\(Self.uri(path + ".new"))'")
+        guard rename(path + ".new", path) == 0 else { throw Self.failure(String(cString: strerror(errno))) }
     }
 
     private func copyPages(to path: String) throws(EngineError) {

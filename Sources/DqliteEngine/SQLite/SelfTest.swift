@@ -51,8 +51,10 @@ enum SelfTest {
             }
             if number == 3 { throw Self.failure("a rolled-back transaction was captured") }
             let index = UInt64(number + 1)
-            try Self.check(
-                follower.apply((0..<batch.pageCount).map(batch.page), at: index), "apply changes on the follower")
+            let applied = FramesCommand.bytes(of: Part(), of: batch, in: "test")?.withUnsafeBytes { bytes in
+                (try? FramesView(bytes)).map { follower.apply($0.pages, at: index) }
+            }
+            try Self.check(applied ?? ResultCode(SQLITE_CORRUPT), "apply changes on the follower")
             try Self.check(leader.apply(batch, at: index), "apply changes on the leader")
         }
         for pager in [leader, follower] {

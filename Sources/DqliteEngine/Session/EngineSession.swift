@@ -94,12 +94,12 @@ public final class EngineSession: Sendable {
     /// Whether the session holds the write lock or waits for it.
     package var wantsWriteLock: Bool { self.database.state.withLock { $0.queue.contains(self.number) } }
 
-    /// Deletes the content of the database, and reports the result to `sink` like that of ExecSQL.
-    func deleteDatabase(sink: any ResponseSink) {
+    /// Replaces the content of the database, and reports the result to `sink` like that of ExecSQL.
+    func replaceDatabase(with replacement: Replacement, sink: any ResponseSink) {
         self.run(timeout: nil, sink) { () throws(EngineError) in
             try Execution(
                 .execSQL, revision: 0, request: EncodedRequest(ExecSQLRequest(sql: "VACUUM")), encoding: .protobuf,
-                deletesDatabase: true, sink: sink)
+                replacement: replacement, sink: sink)
         }
     }
 

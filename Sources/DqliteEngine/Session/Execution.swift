@@ -85,8 +85,8 @@ final class Execution: @unchecked Sendable {
     /// The size of the request, in bytes.
     let size: Int
     let context: RequestContext
-    /// Whether to delete the content of the database. The request is then VACUUM.
-    let deletesDatabase: Bool
+    /// The new content of the whole database, if any. The request is then VACUUM.
+    let replacement: Replacement?
     let sink: any ResponseSink
 
     var stage = Stage.begin
@@ -103,7 +103,7 @@ final class Execution: @unchecked Sendable {
     /// ``EngineSession/run(_:revision:request:timeout:requiresTransaction:isCurrent:sink:)``.
     init(
         _ kind: RequestKind, revision: UInt8, request: any RequestBytes, encoding: WireEncoding,
-        context: RequestContext = RequestContext(), deletesDatabase: Bool = false, sink: any ResponseSink
+        context: RequestContext = RequestContext(), replacement: Replacement? = nil, sink: any ResponseSink
     ) throws(EngineError) {
         // The bytes stay at this address as long as the request exists.
         let bytes = request.withUnsafeBytes { $0 }
@@ -112,7 +112,7 @@ final class Execution: @unchecked Sendable {
         self.request = request
         self.size = bytes.count
         self.context = context
-        self.deletesDatabase = deletesDatabase
+        self.replacement = replacement
         self.sink = sink
         self.script = try Script(kind, bytes, encoding, revision: revision)
         self.rest = self.script

@@ -1,3 +1,4 @@
+internal import CReplicaPager
 internal import CSQLite
 internal import DqliteProtocol
 internal import Synchronization
@@ -37,13 +38,26 @@ extension StatementRunner {
         if code.primary == SQLITE_AUTH, let rejection = self.connection?.authorizer.rejection { return rejection }
         if UInt64(code.value) == FailureCode.busySnapshot { return Self.snapshotIsStale.message }
         if code.primary == SQLITE_FULL, self.connection?.takeLimitHit() ?? false {
-            let limit = self.configuration.maximumTransactionSize
+            let limit = self.configuration.transactionLimit
+            let advice =
+                switch limit {
+                case EngineConfiguration.largestTransaction: ""
+                case self.configuration.maximumTransactionSize: ", or raise --maximum-transaction-size"
+                default: ", or raise the version of the cluster (docs/upgrading.md)"
+                }
             return "database or disk is full: a transaction may change at most \(limit) bytes of pages; "
-                + "use several smaller transactions, or raise --maximum-transaction-size"
+                + "use several smaller transactions" + advice
         }
         if code.primary == SQLITE_FULL, TemporaryFiles.takeLimitHit() {
+            let growth = self.configuration.temporarySizeGrows ? ", and twice the size of the database" : ""
             return "the statement needs too much space for temporary files; all statements of the node together may "
-                + "use \(self.configuration.maximumTemporarySize) bytes (--maximum-temporary-size)"
+                + "use \(self.configuration.maximumTemporarySize) bytes (--maximum-temporary-size)" + growth
+        }
+        // SQLite has this error for a table without free rowids too.
+        if code.primary == SQLITE_FULL, rp_take_disk_full() {
+            self.configuration.lacksSpace()
+            return "database or disk is full: the node has no space for the temporary files of the statement; it now "
+                + "removes old log entries, so try again, or free some disk space"
         }
         if code.primary == SQLITE_NOMEM, let limit = self.connection?.takeMemoryLimitHit() {
             return self.message(of: limit)

@@ -225,8 +225,8 @@ extension StatementRunner {
         let (statement, connection) = self.current
         self.beginProgress(of: statement, on: connection)
         defer { connection.authorizer.isVacuuming = false }
-        if execution.deletesDatabase {
-            try connection.deleteContent()
+        if let replacement = execution.replacement {
+            try self.replaceContent(of: connection, with: replacement)
             return true
         }
         if !statement.existingTables.isEmpty {

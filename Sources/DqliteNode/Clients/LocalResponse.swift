@@ -33,6 +33,7 @@ extension NodeState {
             guard cluster.format <= ServersResponse.highestRevision else {
                 return .now(EngineError.malformed("unrecognized cluster format \(cluster.format)").response)
             }
+            if !cluster.uploads.isEmpty { return self.upload(cluster.uploads) }
             if cluster.reportsCopy { return self.report(for: cluster) }
             if cluster.reportsStatus { return self.reportStatus() }
             if cluster.listsDatabases { return self.listDatabases() }
@@ -102,6 +103,18 @@ extension NodeState {
                 var servers = self.servers
                 servers.copies = (try? result.get()).map { [$0] } ?? []
                 respond(result.map { _ in .servers(servers) }.response)
+            }
+        }
+    }
+
+    private func upload(_ pieces: [Upload]) -> LocalResponse {
+        guard pieces.count == 1 else { return .now(EngineError.malformed("a request may have one upload").response) }
+        guard self.isLeader else { return .now(EngineError.notLeader.response) }
+        return .later { respond in
+            self.administration.upload(pieces[0]) { result in
+                var servers = ServersResponse()
+                servers.acceptsUpload = true
+                respond(result.map { .servers(servers) }.response)
             }
         }
     }

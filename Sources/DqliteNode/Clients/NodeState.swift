@@ -17,6 +17,7 @@ final class NodeState: Sendable {
             $1(.failure(.unknownRequest))
         }
         var reportStatus: @Sendable () async -> NodeReport? = { nil }
+        var upload: @Sendable (Upload, @escaping Completion<Void>) -> Void = { $1(.failure(.unknownRequest)) }
     }
 
     let id: UInt64

@@ -31,7 +31,8 @@ package final class Applier: Sendable {
         /// Whether processing the item may block on disk I/O.
         package var mayWait: Bool {
             switch self {
-            case .own, .lead: false
+            case .own(let entry, _): entry.isPart
+            case .lead: false
             case .foreign, .stepDown: true
             }
         }

@@ -18,7 +18,7 @@ package struct RaftCore: Sendable {
 
     package struct Settings: Sendable {
         package var raft: RaftSettings
-        /// How long the leader waits for a write to be committed before it steps down.
+        /// How long the leader waits for the next write to be committed before it steps down. Large ones get more time.
         package var commitTimeout: Duration
         /// How long the log keeps entries for a member that does not respond.
         package var memberTimeout = Duration.seconds(600)
@@ -51,6 +51,8 @@ package struct RaftCore: Sendable {
         case applied(LogIndex)
         /// The databases no longer need the log up to an index.
         case release(LogIndex)
+        /// The disk has no space for something other than the log.
+        case diskIsFull
         /// Requests a read index. The closure receives `nil` if this node is not the leader.
         case read(@Sendable (LogIndex?) -> Void)
         case change(ClusterChange, Done)
@@ -79,7 +81,7 @@ package struct RaftCore: Sendable {
         /// Committed entries and leadership changes for the applier.
         package var items: [Applier.Item] = []
         /// The entries that the log must keep when you truncate it, or `nil` if you must not truncate it now. Report
-        /// the result to ``truncated(_:)``.
+        /// the result to ``truncated(_:now:)``.
         package var retention: LogRetention?
     }
 
@@ -99,6 +101,8 @@ package struct RaftCore: Sendable {
         /// The numbers of snapshot transfers to cancel, because the log no longer has the entries that follow the
         /// snapshot.
         package var droppedStreams: [UInt64] = []
+        /// Stop receiving snapshots from the leaders of terms before this one, and report that they have failed.
+        package var abandonsSnapshotsBefore: Term?
         package var notices: [Notice] = []
         /// Whether a tick has passed.
         package var hasTicked = false
@@ -115,6 +119,10 @@ package struct RaftCore: Sendable {
         /// The log cannot grow, usually because the disk is full. The text says why.
         case logCannotGrow(String)
         case logCanGrow
+        /// The leader transfers its leadership, because its log makes no progress.
+        case logStalled
+        /// Writers slow down, because a member that is catching up needs more than the log's maximum size.
+        case writesSlowed
         /// The log no longer keeps entries for these members and snapshot transfers, because it has reached its size
         /// limit.
         case logLimitReached(dropped: [LogRetention.Holder], size: Int)
@@ -125,7 +133,8 @@ package struct RaftCore: Sendable {
     /// A command that this node has proposed and that is not known to be committed.
     private struct Proposal {
         var index: LogIndex
-        var deadline: MonotonicInstant
+        var start: MonotonicInstant
+        var size: Int
         var completion: Committed
     }
 
@@ -147,6 +156,8 @@ package struct RaftCore: Sendable {
     package private(set) var hasFailed = false
 
     private var proposals = CircularBuffer<Proposal>()
+    private var stall = StallWatch()
+    var throttle = LagThrottle()
     /// The size of the proposals since the last write to the log, in bytes. The log has preallocated space for them.
     var preparedSize = 0
     var reads: [UInt64: @Sendable (LogIndex?) -> Void] = [:]
@@ -155,10 +166,7 @@ package struct RaftCore: Sendable {
     /// promotion.
     var change: (index: LogIndex?, term: Term, done: Done)?
     var transfer: Transfer?
-    /// The snapshots that leaders have offered since the last call of ``takeActions(now:)``, and the one that Raft
-    /// wants.
-    private var offers: [(metadata: SnapshotMetadata, reply: @Sendable (Bool) -> Void)] = []
-    private var wantedSnapshot: SnapshotMetadata?
+    var offers = SnapshotOffers()
     private var view = ClusterView()
     /// The index of the last configuration that was returned in a ``Work``.
     private var sentConfigurationIndex = LogIndex.zero
@@ -184,14 +192,14 @@ package struct RaftCore: Sendable {
     /// When this leader began to contact each peer.
     private(set) var firstAttempt: [NodeID: MonotonicInstant] = [:]
     /// The databases no longer need the log up to this index.
-    private var released = LogIndex.zero
+    var released = LogIndex.zero
     /// Whether the databases have released entries since the log was last truncated.
-    private var mayTruncate = false
+    var mayTruncate = false
     /// Whether the log has had no disk space since it was last truncated.
-    private var isDiskFull = false
+    var isDiskFull = false
     private(set) var shortage = SpaceShortage()
     /// The start indexes of the snapshots that are being sent.
-    private var streams: [UInt64: LogIndex] = [:]
+    var streams: [UInt64: LogIndex] = [:]
 
     package init(raft: Raft, settings: Settings, now: MonotonicInstant) {
         self.raft = raft
@@ -220,6 +228,7 @@ package struct RaftCore: Sendable {
         case .release(let index):
             self.released = max(self.released, index)
             self.mayTruncate = true
+        case .diskIsFull: self.truncateBecauseFull()
         case .read(let completion): self.read(completion)
         case .change(.member(let change), let done): self.begin(change, done)
         case .change(.transfer(let target), let done): self.beginTransfer(to: target, done)
@@ -227,15 +236,19 @@ package struct RaftCore: Sendable {
         case .quiesced(let isQuiet): self.quiesced(isQuiet, now: now)
         case .stream(let number, let start): self.streams[number] = start
         case .offer(let term, let metadata, let sender, let reply):
-            self.offers.append((metadata, reply))
-            self.raft.step(.installSnapshot(InstallSnapshot(term: term, snapshot: metadata)), from: sender)
-        case .snapshotSent(let node, let succeeded): self.raft.reportSnapshot(to: node, succeeded: succeeded)
+            self.received(SnapshotOffers.Offer(term: term, metadata: metadata, sender: sender, reply: reply))
+        case .snapshotSent(let node, let succeeded):
+            if succeeded { self.throttle.sentSnapshot(to: node, now: now) }
+            self.raft.reportSnapshot(to: node, succeeded: succeeded)
         case .installing: self.storage.suspend()
         case .snapshotInstalled(let snapshot):
             self.raft.snapshotInstalled(snapshot)
             self.storage.resume()
             self.reportWrites()
-        case .snapshotFailed: self.raft.snapshotFailed()
+            self.endReception()
+        case .snapshotFailed:
+            self.raft.snapshotFailed()
+            self.endReception()
         }
     }
 
@@ -254,6 +267,8 @@ package struct RaftCore: Sendable {
 
     /// Returns the next work, or `nil` if there is none. Also adds new writes to ``storage``.
     package mutating func nextWork(now: MonotonicInstant) -> Work? {
+        // The next term would have to be saved before clients learn of it, and the disk may never finish that.
+        if self.stall.isHandingOver, self.raft.hasSentTimeoutNow { self.raft.resign() }
         let ready = self.raft.ready()
         // A node that starts needs the addresses of the members, even if Raft has nothing to do yet.
         let hasNewMembers = self.raft.configurationIndex != self.sentConfigurationIndex
@@ -270,13 +285,13 @@ package struct RaftCore: Sendable {
             work.configuration = self.raft.configuration
         }
         if let write = ready.write { self.add(write) }
-        for entry in ready.committedEntries { self.committed(entry, &work) }
+        for entry in ready.committedEntries { self.committed(entry, &work, now: now) }
         for state in ready.readStates {
             guard let read = self.reads.removeValue(forKey: state.context) else { continue }
             self.actions.done.append { read(state.index) }
         }
         self.actions.snapshotsNeeded += ready.snapshotsNeeded
-        if let snapshot = ready.snapshot { self.wantedSnapshot = snapshot }
+        if let snapshot = ready.snapshot { self.offers.wanted = snapshot }
         if let conflict = ready.conflict { self.fail("\(conflict)") }
         if let error = ready.failedPromotion, let change = self.change, change.index == nil {
             self.change = nil
@@ -323,6 +338,7 @@ package struct RaftCore: Sendable {
     }
 
     private mutating func reportWrites() {
+        if let hardState = self.storage.saved.take() { self.raft.saved(hardState) }
         if let number = self.storage.takeFinished() { self.raft.persisted(through: number) }
     }
 
@@ -330,6 +346,7 @@ package struct RaftCore: Sendable {
     package mutating func stop() {
         self.hasFailed = true
         self.raft.resign()
+        self.rejectWaitingOffer()
     }
 
     private mutating func fail(_ reason: String) {
@@ -346,21 +363,15 @@ package struct RaftCore: Sendable {
         }
         self.updateView()
         self.addRepairActions()
-        if !self.offers.isEmpty {
-            for (metadata, reply) in self.offers {
-                let isWanted = metadata == self.wantedSnapshot
-                self.actions.done.append { reply(isWanted) }
-            }
-            self.offers = []
-            self.wantedSnapshot = nil
-        }
+        self.answerOffers()
         defer { self.actions = Actions() }
         return self.actions
     }
 
-    private mutating func committed(_ entry: Entry, _ work: inout Work) {
+    private mutating func committed(_ entry: Entry, _ work: inout Work, now: MonotonicInstant) {
         if let proposal = self.proposals.first, proposal.index == entry.index {
             self.proposals.removeFirst()
+            if !self.proposals.isEmpty { self.proposals[self.proposals.startIndex].start = now }
             work.items.append(.own(entry, proposal.completion))
         } else if entry.kind == .barrier, entry.term == self.raft.term, self.raft.role == .leader {
             work.items.append(.lead(entry))
@@ -433,8 +444,16 @@ package struct RaftCore: Sendable {
         self.searchLeader(now: now)
         self.awaitFirstCommit(now: now)
         self.storage.retry()
+        self.throttle.observe(peers, now: now)
+        if self.throttle.since != nil { self.mayTruncate = true }
+        if self.stall.isStalled(self.raft, now: now), (try? self.raft.transferLeadership(to: nil)) != nil {
+            self.stall.isHandingOver = true
+            self.actions.notices.append(.logStalled)
+        }
         // Step down, so that waiting clients get a response. The outcome of their writes is unknown.
-        if let first = self.proposals.first, first.deadline < now {
+        if let first = self.proposals.first,
+            now - first.start > self.settings.commitTimeout + .seconds(first.size) / Self.slowestLink
+        {
             self.actions.notices.append(.commitTimedOut(first.index))
             self.raft.resign()
         }
@@ -474,6 +493,12 @@ package struct RaftCore: Sendable {
 
     // MARK: Proposals
 
+    /// The rate at which a leader expects to replicate a large entry at least, in bytes per second.
+    private static let slowestLink = 256 << 10
+
+    /// Records that a proposal has waited in vain for the log to allocate space.
+    package mutating func waitedForSpace(now: MonotonicInstant) { self.stall.lastWaitForSpace = now }
+
     /// Returns the size, in bytes, of the entries for which the log must have space before a command is proposed. The
     /// leader thus detects a full disk before other nodes can store and commit the command.
     package func sizeToPrepare(for command: [UInt8], term: Term) throws(ProposalRejection) -> Int {
@@ -487,12 +512,14 @@ package struct RaftCore: Sendable {
     package mutating func propose(
         _ command: [UInt8], term: Term, now: MonotonicInstant, completion: @escaping Committed
     ) throws(ProposalRejection) {
+        guard self.throttle.admits(command.count, now: now) else { throw .queueFull }
+        self.stall.lastWaitForSpace = nil
         do throws(RaftError) {
             let index = try self.raft.propose(command, term: term)
             self.preparedSize += command.count + 16
             self.proposedSize += command.count
             self.proposals.append(
-                Proposal(index: index, deadline: now + self.settings.commitTimeout, completion: completion))
+                Proposal(index: index, start: now, size: command.count, completion: completion))
         } catch {
             switch error {
             case .queueFull, .transferring: throw .queueFull
@@ -500,41 +527,5 @@ package struct RaftCore: Sendable {
             default: throw .failed("\(error)")
             }
         }
-    }
-
-    // MARK: Truncating the log
-
-    /// Lets the log remove entries that only serve to bring other members up to date faster, because the disk is full.
-    /// Otherwise, a node whose own data has filled the disk could never write again, not even to delete rows.
-    private mutating func truncateBecauseFull() {
-        self.mayTruncate = true
-        self.isDiskFull = true
-    }
-
-    private func retention(now: MonotonicInstant) -> LogRetention {
-        var retention = LogRetention(checkpoints: self.released)
-        for peer in self.raft.peers {
-            if let lastContact = self.lastContact[peer.id], now - lastContact < self.settings.memberTimeout {
-                retention.holders[.follower(peer.id)] = peer.match
-            }
-        }
-        if self.raft.configuration.servers.count > 1, !self.isDiskFull {
-            let last = self.raft.lastIndex.rawValue
-            retention.holders[.follower(self.raft.id)] = LogIndex(last - min(last, self.settings.trailingEntries))
-        }
-        for (stream, start) in self.streams { retention.holders[.snapshot(stream)] = start }
-        return retention
-    }
-
-    /// Records that the log has removed entries.
-    package mutating func truncated(_ truncation: LogTruncation) {
-        let dropped = truncation.dropped.filter { $0 != .follower(self.raft.id) }
-        guard !dropped.isEmpty else { return }
-        for case .snapshot(let number) in dropped {
-            // The log no longer has the entries that follow the snapshot.
-            self.streams[number] = nil
-            self.actions.droppedStreams.append(number)
-        }
-        self.actions.notices.append(.logLimitReached(dropped: dropped, size: truncation.size))
     }
 }

@@ -22,6 +22,8 @@ final class RaftDriver: Replicator {
         var servingChanged: @Sendable (Bool) -> Void = { _ in }
         var snapshotNeeded: @Sendable (NodeID) -> Void
         var streamDropped: @Sendable (UInt64) -> Void = { _ in }
+        /// Called, perhaps repeatedly, if snapshots from the leaders of terms before this one are useless.
+        var abandonSnapshots: @Sendable (_ before: Term) -> Void = { _ in }
         /// Called once after ``RaftCore/Event/damaged``, when the cluster no longer needs this node's log and vote.
         var mayReplaceData: @Sendable () -> Void = {}
     }
@@ -180,7 +182,7 @@ final class RaftDriver: Replicator {
             if !work.messages.isEmpty { self.transport.send(work.messages) }
             self.write(&core, mayWait: mayWait)
             for item in work.items { self.applier.append(item) }
-            if let retention = work.retention { core.truncated(self.log.truncateHead(retention)) }
+            if let retention = work.retention { core.truncated(self.log.truncateHead(retention), now: now) }
         }
         self.lease.publish(core)
     }
@@ -219,6 +221,7 @@ final class RaftDriver: Replicator {
         for done in actions.done { done() }
         for node in actions.snapshotsNeeded { self.delegate.snapshotNeeded(node) }
         for stream in actions.droppedStreams { self.delegate.streamDropped(stream) }
+        if let term = actions.abandonsSnapshotsBefore { self.delegate.abandonSnapshots(term) }
         for notice in actions.notices { self.logger.log(notice, self.transport) }
         if let failure = actions.failure { self.delegate.failed(failure) }
         if actions.mayReplaceData { self.delegate.mayReplaceData() }
@@ -270,11 +273,12 @@ final class RaftDriver: Replicator {
             guard let missing else { return }
             // Preallocate without the lock, so that a slow disk does not delay heartbeats.
             do throws(LogError) {
-                try self.log.prepare(missing)
+                if try self.log.prepare(missing, atMost: .milliseconds(100)) { continue }
+                self.work { core, now in core.waitedForSpace(now: now) }
             } catch {
                 self.work { core, now in rejection = core.rejection(because: error, size: missing, now: now) }
-                if let rejection { throw rejection }
             }
+            throw rejection ?? .queueFull
         }
     }
 
@@ -390,6 +394,9 @@ extension Logger {
         case .logCannotGrow(let reason):
             self.error("The log cannot grow, so this node stores no new writes", metadata: ["error": "\(reason)"])
         case .logCanGrow: self.notice("The log can grow again, and this node stores new writes")
+        case .logStalled: self.error("Transferring the leadership, because the disk of this node makes no progress")
+        case .writesSlowed:
+            self.warning("Log size limit reached; slowing down writes until a lagging member has caught up")
         case .logLimitReached(let dropped, let size):
             self.warning(
                 "Log size limit reached; lagging members will need a snapshot",

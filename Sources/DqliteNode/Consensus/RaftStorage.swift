@@ -1,6 +1,7 @@
 package import DqliteRaft
 
-/// Raft's writes to the log, in order, and which of them are finished.
+/// Raft's writes to the log, in order, and which of them are finished. Terms and votes overtake entries, because their
+/// files need no new disk space.
 ///
 /// The owner repeatedly performs ``nextStep``, and reports the result of each step.
 package struct RaftStorage: Sendable {
@@ -24,8 +25,10 @@ package struct RaftStorage: Sendable {
     private var outstanding: [(number: UInt64, isDone: Bool)] = []
     /// The writes that the log has not accepted yet, in order. Each has at least one step left.
     private var waiting: [StorageWrite] = []
-    /// Whether the log has rejected the next step.
-    private var isRejected = false
+    /// Whether the log has rejected the next step that changes entries, and the next one that saves a term.
+    private var isRejected = (entries: false, term: false)
+    /// The last term and vote that were saved, until Raft has learned of it.
+    package var saved: HardState?
     /// Whether a snapshot is about to replace the log. While this is `true`, there is no next step.
     private var isSuspended = false
     /// The maximum size of the entries in one step, in bytes.
@@ -50,13 +53,17 @@ package struct RaftStorage: Sendable {
 
     /// The next step, or `nil` if there is none or the log cannot accept one now: see ``rejected()`` and ``suspend()``.
     package var nextStep: Step? {
-        guard !self.isRejected, !self.isSuspended, let write = self.waiting.first else { return nil }
-        if let hardState = write.hardState { return .save(hardState) }
+        guard !self.isSuspended, !self.isRejected.term, let write = self.waiting.first else { return nil }
+        if let hardState = self.nextSave.flatMap({ self.waiting[$0].hardState }) { return .save(hardState) }
+        guard !self.isRejected.entries else { return nil }
         if let index = write.truncateFrom { return .truncate(after: index.previous) }
         let count = self.batchCount(of: write.entries)
         guard count < write.entries.count else { return .append(write.entries, completes: write.number) }
         return .append(Array(write.entries[..<count]), completes: nil)
     }
+
+    /// The position of the first waiting write with a term and a vote.
+    private var nextSave: Int? { self.waiting.firstIndex { $0.hardState != nil } }
 
     private func batchCount(of entries: [Entry]) -> Int {
         var size = 0
@@ -69,9 +76,11 @@ package struct RaftStorage: Sendable {
 
     /// Records that the log has accepted the next step.
     package mutating func accepted() {
-        guard var write = self.waiting.first else { return }
+        guard !self.waiting.isEmpty else { return }
+        let position = self.nextSave ?? 0
+        var write = self.waiting[position]
         if write.hardState != nil {
-            write.hardState = nil
+            self.saved = write.hardState.take()
         } else if write.truncateFrom != nil {
             write.truncateFrom = nil
         } else {
@@ -83,18 +92,20 @@ package struct RaftStorage: Sendable {
             write.entries.removeFirst(count)
         }
         if write.truncateFrom == nil, write.entries.isEmpty {
-            self.waiting.removeFirst()
+            self.waiting.remove(at: position)
             self.persisted(write.number)
         } else {
-            self.waiting[0] = write
+            self.waiting[position] = write
         }
     }
 
     /// Records that the log has rejected the next step.
-    package mutating func rejected() { self.isRejected = true }
+    package mutating func rejected() {
+        if self.nextSave == nil { self.isRejected.entries = true } else { self.isRejected.term = true }
+    }
 
     /// Lets ``nextStep`` return the rejected step again.
-    package mutating func retry() { self.isRejected = false }
+    package mutating func retry() { self.isRejected = (false, false) }
 
     /// Records that the entries of a write are durable.
     package mutating func persisted(_ number: UInt64) {

@@ -31,7 +31,7 @@ extension DqliteNode {
                 metadata: [
                     "dqlite.memory.available": "\(Quantity.description(bytes: available))",
                     "dqlite.memory.database": "\(Quantity.description(bytes: storage.hardMemoryLimit))",
-                    "dqlite.memory.transaction": "\(Quantity.description(bytes: storage.maximumTransactionSize))",
+                    "dqlite.memory.transaction": "\(Quantity.description(bytes: storage.maximumEntrySize))",
                 ])
         }
         let chosen = storage.chosen

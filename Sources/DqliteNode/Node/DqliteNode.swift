@@ -170,6 +170,8 @@ public final class DqliteNode: Service {
             let member = try await self.startMember(node, in: directory, forms: founders != nil, ending: ending)
             place = Place(address: channel.localAddress ?? socketAddress, id: id)
             self.member.withLock { $0 = member }
+            let uploads = Uploads(in: directory.path + "/uploads", engines: member.engines, logger: self.logger)
+            defer { uploads.stop() }
             let clients = NodeState(
                 id: id, address: advertised, failureDomain: self.configuration.failureDomain,
                 limits: self.configuration.limits, timeouts: self.configuration.timeouts,
@@ -178,7 +180,7 @@ public final class DqliteNode: Service {
                     change: { member.change($0, completion: $1) },
                     raiseVersion: { member.raiseVersion(completion: $0) },
                     reportCopy: { member.reportCopy($0, completion: $1) },
-                    reportStatus: { [weak self] in await self?.report() }),
+                    reportStatus: { [weak self] in await self?.report() }, upload: uploads.receive),
                 security: self.configuration.security, metrics: metrics, logger: self.logger)
             clients.weight = self.configuration.weight
             self.clients.withLock { $0 = clients }

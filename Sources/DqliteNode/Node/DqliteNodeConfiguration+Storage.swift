@@ -14,6 +14,10 @@ extension DqliteNodeConfiguration {
         engine.callerMayRunSQL = { !PeerEventLoop.isSharedWithCaller }
         engine.batchesInFlight = self.storage.batchesInFlight
         engine.maximumTransactionSize = self.storage.maximumTransactionSize
+        engine.maximumEntrySize = self.storage.maximumEntrySize
+        engine.memoryPages = max(1, min(engine.memoryPages, self.storage.hardMemoryLimit / 4 / 4096))
+        engine.pacesBatches = self.storage.chosen.batchesInFlight == nil
+        engine.temporarySizeGrows = self.storage.chosen.maximumTemporarySize == nil
         engine.maximumStatementDuration = self.storage.maximumStatementDuration
         engine.maximumTransactionDuration = self.storage.maximumTransactionDuration
         engine.transactionIdleLimit = self.storage.transactionIdleLimit
@@ -34,7 +38,7 @@ extension DqliteNodeConfiguration {
         log.segmentSize = self.storage.logSegmentSize
         // A batch ends when it reaches the maximum transaction size, so its last transaction can make it almost twice
         // as large. The factor 3 also leaves space for headers.
-        log.maximumBatchSize = max(log.maximumBatchSize, 3 * self.storage.maximumTransactionSize)
+        log.maximumBatchSize = max(log.maximumBatchSize, 3 * self.storage.maximumEntrySize)
         return log
     }
 

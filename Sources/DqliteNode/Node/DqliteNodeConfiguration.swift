@@ -153,8 +153,8 @@ public struct DqliteNodeConfiguration: Sendable {
         public var heartbeatInterval = Duration.milliseconds(100)
         /// The minimum election timeout, at least four times ``heartbeatInterval``.
         public var electionTimeout = Duration.milliseconds(800)
-        /// How long a write may take to be committed. After that, the leader steps down, and the outcome of pending
-        /// writes is unknown to their clients.
+        /// How long writes may wait while none is committed, plus 4 seconds for each MiB of the oldest one. After that,
+        /// the leader steps down, and the outcome of pending writes is unknown to their clients.
         public var commitTimeout = Duration.seconds(5)
         /// Whether a leader serves reads from its own data while its lease lasts, instead of confirming its leadership
         /// for each read. This requires that the speeds of the members' clocks differ by less than 10%.
@@ -241,16 +241,23 @@ public struct DqliteNodeConfiguration: Sendable {
     /// If the process's cgroup has a memory limit, as in a container, the default sizes in memory are at most a share
     /// of it. A value that you set always applies.
     public struct Storage: Sendable, Hashable {
-        /// The maximum number of batches that a database replicates concurrently. A value above 1 is useful if
-        /// replication takes several milliseconds.
-        public var batchesInFlight = 1
-        /// The maximum size of the pages that a transaction changes, in bytes: from 64 KiB to 1 GiB. A larger
-        /// transaction fails with SQLITE_FULL (13). The default is 64 MiB.
+        /// The maximum number of batches that a database replicates concurrently. If you do not set it, it is 1 while
+        /// commits take up to 10 ms, and 16 while they take longer.
+        public var batchesInFlight: Int {
+            get { self.chosen.batchesInFlight ?? 1 }
+            set { self.chosen.batchesInFlight = newValue }
+        }
+        /// The maximum size of the pages that a transaction changes, in bytes: from 64 KiB to 16 GiB, which is the
+        /// default. A larger transaction fails with SQLITE_FULL (13).
+        ///
+        /// Until a cluster has version 3, the default is 64 MiB, and the maximum is 1 GiB.
         public var maximumTransactionSize: Int {
-            get {
-                self.chosen.maximumTransactionSize ?? self.memory.share(8, usual: 64 << 20)
-            }
+            get { self.chosen.maximumTransactionSize ?? 16 << 30 }
             set { self.chosen.maximumTransactionSize = newValue }
+        }
+        /// The limit for a transaction that has to fit into one entry of the log, in bytes.
+        var maximumEntrySize: Int {
+            self.chosen.maximumTransactionSize.map { max(0, min($0, 1 << 30)) } ?? self.memory.share(8, usual: 64 << 20)
         }
         /// How long a request may run before it fails with SQLITE_INTERRUPT (9). The time in which the client does not
         /// read the result does not count.
@@ -271,15 +278,14 @@ public struct DqliteNodeConfiguration: Sendable {
             set { self.chosen.softMemoryLimit = newValue }
         }
         /// The size of a database's pages in memory, in bytes, above which writers wait until pages are copied into the
-        /// database file. If readers prevent that, the oldest reader fails with SQLITE_ABORT_ROLLBACK (516). The value
-        /// must be at least twice ``maximumTransactionSize``. The default is 256 MiB.
+        /// database file. If readers prevent that, the oldest reader fails with SQLITE_ABORT_ROLLBACK (516). The
+        /// value must be at least 128 KiB. The default is 256 MiB.
         ///
         /// The limit applies to each database, so a node with many active databases can use a multiple of it.
         public var hardMemoryLimit: Int {
             get {
-                let twice = 2 * max(0, min(self.maximumTransactionSize, 1 << 30))
-                return self.chosen.hardMemoryLimit
-                    ?? self.memory.share(4, usual: 256 << 20, atLeast: twice, self.chosen.softMemoryLimit)
+                self.chosen.hardMemoryLimit
+                    ?? self.memory.share(4, usual: 256 << 20, atLeast: self.chosen.softMemoryLimit)
             }
             set { self.chosen.hardMemoryLimit = newValue }
         }
@@ -313,8 +319,11 @@ public struct DqliteNodeConfiguration: Sendable {
         }
         /// The maximum total size of SQLite's temporary files, in bytes: at least 1 MiB. SQLite uses them to sort rows,
         /// for indexes that it creates for a single statement, and for TEMP tables. A statement that needs more fails
-        /// with SQLITE_FULL (13).
-        public var maximumTemporarySize = 4 << 30
+        /// with SQLITE_FULL (13). If you do not set it, a statement may exceed 4 GiB by twice the size of its database.
+        public var maximumTemporarySize: Int {
+            get { self.chosen.maximumTemporarySize ?? 4 << 30 }
+            set { self.chosen.maximumTemporarySize = newValue }
+        }
         /// The number of committed pages of 4 KiB that the database file may lack before a checkpoint copies them
         /// there: at most 2^30.
         public var checkpointPages = 4096
@@ -322,7 +331,8 @@ public struct DqliteNodeConfiguration: Sendable {
         /// prevent the log from being truncated.
         public var checkpointIdleLimit = Duration.seconds(30)
         /// The size of the log, in bytes, above which entries are removed even if lagging members still need them: at
-        /// least 128 MiB. The log always keeps entries that a database file lacks.
+        /// least 128 MiB. The log always keeps entries that a database file lacks. While a member is catching up, the
+        /// log keeps its entries too, and limits writes to 1 MiB per second instead.
         public var maximumLogSize = 1 << 30
         /// The size of one log file, in bytes: from 1 MiB to 1 GiB, and at most half of ``maximumLogSize``. The disk
         /// space is preallocated, so even an almost empty log occupies at least this much.
@@ -330,7 +340,9 @@ public struct DqliteNodeConfiguration: Sendable {
 
         /// The sizes that were set. The others depend on them and on ``memory``.
         struct Chosen: Sendable, Hashable {
+            var batchesInFlight: Int?
             var maximumTransactionSize: Int?
+            var maximumTemporarySize: Int?
             var softMemoryLimit: Int?
             var hardMemoryLimit: Int?
             var maximumStatementMemory: Int?

@@ -44,7 +44,7 @@ extension Log {
         guard index >= status.firstIndex, index <= status.lastIndex,
             let change = try self.entries(in: index...index, maximumSize: 1).first?.change
         else { return false }
-        return change.database == key && !change.leavesBlank
+        return change.database == key && change.part.isLast && !change.leavesBlank
     }
 
     /// Earlier releases kept one record for all Unicode forms of a name, so such a record can claim more than its file
@@ -63,7 +63,8 @@ extension Log {
             let start = status.firstIndex.previous
             for key in spellings { separated[key] = CheckpointProgress(intent: start, done: start) }
             try self.forEachEntry(through: intent) { entry in
-                if let key = entry.change?.database, spellings.contains(key) { separated[key]?.intent = entry.index }
+                guard let change = entry.change, change.part.isLast, spellings.contains(change.database) else { return }
+                separated[change.database]?.intent = entry.index
             }
         }
         return separated

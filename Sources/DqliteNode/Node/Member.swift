@@ -111,6 +111,7 @@ final class Member: Sendable {
                 },
                 servingChanged: { watchers.changed(serving: $0) },
                 snapshotNeeded: { snapshots.needed(by: $0) }, streamDropped: { snapshots.dropped($0) })
+            delegate.abandonSnapshots = { snapshots.abandon(before: $0) }
             delegate.mayReplaceData = { ending.replaceData() }
             self.driver = RaftDriver(
                 id: self.id,
@@ -142,6 +143,12 @@ final class Member: Sendable {
         var configuration = self.configuration.engine(in: self.directory.databases)
         configuration.checksumDirectory = self.directory.checksums
         configuration.hasOtherCopies = { [weak self] in self?.hasOtherVoters ?? false }
+        configuration.usesParts = { [weak driver = self.driver] in
+            driver.map { $0.view.configuration.version >= .parts } ?? false
+        }
+        configuration.lacksSpace = { [weak driver = self.driver] in driver?.append(.diskIsFull) }
+        configuration.shortageOnOthers = { [weak self] in self?.shortageOnOthers(of: $0) }
+        configuration.progressed = LargeWriteLog(logger: self.logger).progressed
         #if PlantedDefects
             if getenv("DQLITE_PLANTED_DEFECT").map({ String(cString: $0) }) == "skips-verification" {
                 configuration.defects = .skipsVerification

@@ -10,7 +10,10 @@ import DqliteRaft
 struct StoredData {
     /// An entry that changes a database.
     struct Change {
-        let index: LogIndex
+        /// The index at which the change takes effect, which is that of the last part of its batch.
+        var index: LogIndex
+        /// The index of the entry with the pages.
+        let source: LogIndex
         /// The position of the entry's run in the log.
         let run: Int
         let leavesBlank: Bool
@@ -83,25 +86,30 @@ struct StoredData {
     private mutating func readChanges(in position: Int) throws {
         let run = self.log.runs[position]
         var index = run.previousIndex
+        var unfinished: [DatabaseKey: [Change]] = [:]
         while index < run.lastIndex {
             for entry in try self.log.entries(in: index.next...run.lastIndex, of: run, maximumSize: 4 << 20) {
                 index = entry.index
                 guard entry.isApplicable else {
                     throw DqliteNodeError.newer(.dataDirectory, "entry \(index) was written by a newer version")
                 }
-                guard let (database, leavesBlank) = entry.change else { continue }
-                var change = Change(index: index, run: position, leavesBlank: leavesBlank)
+                guard let (database, leavesBlank, part) = entry.change else { continue }
+                var change = Change(index: index, source: index, run: position, leavesBlank: leavesBlank)
                 entry.forEachPage { number, page in
                     if number == 1 { change.size = PageFile.pageCount(in: page) }
                     change.pages.append((UInt32(number), PageChecksums.checksum(of: page, number: number)))
                 }
-                self.changes[database, default: []].append(change)
+                if part.isFirst { unfinished[database] = nil }
+                unfinished[database, default: []].append(change)
+                guard part.isLast, var parts = unfinished.removeValue(forKey: database) else { continue }
+                for position in parts.indices { (parts[position].index, parts[position].size) = (index, change.size) }
+                self.changes[database, default: []] += parts
             }
         }
     }
 
     func entry(of change: Change) throws -> Entry {
-        try self.log.entries(in: change.index...change.index, of: self.log.runs[change.run], maximumSize: 0)[0]
+        try self.log.entries(in: change.source...change.source, of: self.log.runs[change.run], maximumSize: 0)[0]
     }
 }
 

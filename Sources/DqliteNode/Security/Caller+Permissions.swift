@@ -4,7 +4,7 @@ import Logging
 import NIOCore
 
 extension Request.Body {
-    /// The right that the sender needs, and for which database. The compiler asks for a decision about each new request.
+    /// The right that the sender needs, and for which database. Each new request needs a decision here.
     fileprivate var need: (right: Right, database: String?) {
         switch self {
         case .leader, .client, .heartbeat, .interrupt, .cancel, .grant, .closeSession: return (.connect, nil)
@@ -16,7 +16,9 @@ extension Request.Body {
         case .cluster(var rest):
             // Every other field is for administrators, including those that are added later.
             (rest.format, rest.listsDatabases, rest.reportsStatus) = (0, false, false)
-            return (rest == ClusterRequest() ? .observe : .administer, nil)
+            let upload = rest.uploads.popLast()
+            guard rest == ClusterRequest() else { return (.administer, nil) }
+            return upload.map { (.write, $0.name) } ?? (.observe, nil)
         case .open(let open): return (.read, open.name)
         case .dump(let dump): return (.read, dump.name)
         case .deleteDatabase(let delete): return (.write, delete.name)

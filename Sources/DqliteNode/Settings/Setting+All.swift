@@ -148,27 +148,17 @@ extension Setting {
 
     // MARK: Databases and the log
 
-    private static let transactionSize = Setting(
-        "maximum-transaction-size", .size.from(64 << 10, to: 1 << 30), \.node.storage.maximumTransactionSize,
-        property: "storage.maximumTransactionSize", help: "The largest amount of data that a transaction may change.")
-
     private static let memoryLimit = Setting(
-        "memory-limit", .size.from(1, to: .max / 4), \.node.storage.hardMemoryLimit,
+        "memory-limit", .size.from(128 << 10, to: .max / 4), \.node.storage.hardMemoryLimit,
         property: "storage.hardMemoryLimit",
         help: """
             The memory limit for the pages of each database. Above it, writes wait, and the oldest read fails if it \
-            prevents the node from freeing memory. It must be at least twice --maximum-transaction-size.
-            """
-    ) { node in
-        // A transaction is in memory twice while it moves from the overlay to the committed view.
-        let least = 2 * node.storage.maximumTransactionSize
-        if node.storage.hardMemoryLimit >= least { return nil }
-        return "at least \(Quantity.description(bytes: least)), which is twice \(node.name(of: .transactionSize))"
-    }
+            prevents the node from freeing memory.
+            """)
 
     private static let logSize = Setting(
         "maximum-log-size", .size.from(128 << 20), \.node.storage.maximumLogSize, property: "storage.maximumLogSize",
-        help: "The log size above which entries are removed even if lagging members still need them.")
+        help: "The log size above which lagging members lose their entries, or slow down writes while they catch up.")
 
     private static let storage: [Setting] = [
         Setting(
@@ -183,7 +173,10 @@ extension Setting {
             "transaction-idle-limit", .positiveDuration, \.node.storage.transactionIdleLimit,
             property: "storage.transactionIdleLimit",
             help: "The time without a request after which an open transaction is rolled back."),
-        .transactionSize,
+        Setting(
+            "maximum-transaction-size", .size.from(64 << 10, to: 16 << 30), \.node.storage.maximumTransactionSize,
+            property: "storage.maximumTransactionSize",
+            help: "The largest amount of data that a transaction may change."),
         .memoryLimit,
         Setting(
             "soft-memory-limit", .size.from(1), \.node.storage.softMemoryLimit, property: "storage.softMemoryLimit",
@@ -208,10 +201,16 @@ extension Setting {
         Setting(
             "maximum-temporary-size", .size.from(1 << 20), \.node.storage.maximumTemporarySize,
             property: "storage.maximumTemporarySize",
-            help: "The largest total size of temporary files, which SQLite uses to sort rows and for TEMP tables."),
+            help: """
+                The largest total size of temporary files, which SQLite uses to sort rows and for TEMP tables. If it \
+                is not set, a statement may exceed the default by twice the size of its database.
+                """),
         Setting(
             "batches-in-flight", .count.from(1), \.node.storage.batchesInFlight, property: "storage.batchesInFlight",
-            help: "The maximum number of batches of transactions that a database replicates concurrently."),
+            help: """
+                The maximum number of batches of transactions that a database replicates concurrently. If it is not \
+                set, up to 16 while commits are slow.
+                """),
         Setting(
             "checkpoint-pages", .count.from(1, to: 1 << 30), \.node.storage.checkpointPages,
             property: "storage.checkpointPages",

@@ -31,8 +31,8 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
     private let completed: @Sendable (Result<Storage.Installation, SnapshotError>) -> Void
     private var processor: NIOSingleStepByteToMessageProcessor<SnapshotFrameDecoder>
     private var state = State.waitingForOffer
-    /// The reason why the snapshot was abandoned while the node was deciding.
-    private var withdrawal: SnapshotError?
+    /// The reason why the snapshot was abandoned, until it is reported.
+    private var failure: SnapshotError?
     private var snapshot: Storage?
     private var lastIndex = LogIndex.zero
     private var context: ChannelHandlerContext?
@@ -42,7 +42,8 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
     /// - Parameters:
     ///   - open: Creates the storage for a snapshot that the node has accepted. May block on disk I/O.
     ///   - accept: Completes the promise if the node wants the snapshot. Otherwise, fails it with the reason.
-    ///   - completed: Called once, on the event loop, with the durable snapshot to install, or with an error.
+    ///   - completed: Called once, on the event loop, with the durable snapshot to install, or with an error after
+    ///     the files are removed.
     init(
         settings: SnapshotSettings, threads: DiskThreads,
         open: @escaping @Sendable (SnapshotOffer) throws(SnapshotError) -> Storage,
@@ -158,8 +159,8 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
         decision.futureResult.assumeIsolated().whenComplete { result in
             // Report the failure only now. Otherwise, the node could accept the offer after the failure, and would wait
             // for the snapshot forever.
-            if let error = self.withdrawal.take() { return self.completed(.failure(error)) }
-            self.state = .busy
+            guard self.state == .deciding else { return self.discard() }
+            self.state = .receiving
             switch result {
             case .success: self.begin(offer, on: eventLoop)
             case .failure(let error):
@@ -170,14 +171,15 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
 
     private func begin(_ offer: SnapshotOffer, on eventLoop: any EventLoop) {
         self.lastIndex = offer.metadata.index
+        self.state = .busy
         let made = self.threads.run(on: eventLoop) { [open = self.open] in try open(offer) }
         made.assumeIsolated().whenComplete { result in
+            self.snapshot = try? result.get()
+            // The snapshot may have been abandoned while its directory was being created.
+            guard case .busy = self.state else { return self.discard() }
+            self.state = .receiving
             switch result {
-            case .success(let snapshot):
-                self.snapshot = snapshot
-                // The snapshot may have been abandoned while its directory was being created.
-                guard case .busy = self.state else { return self.discard() }
-                self.respond(.accepted(SnapshotAccepted(chunkSize: UInt64(self.settings.maximumChunkSize))))
+            case .success: self.respond(.accepted(SnapshotAccepted(chunkSize: UInt64(self.settings.maximumChunkSize))))
             case .failure(let error): self.fail(Self.error(error))
             }
         }
@@ -237,14 +239,20 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
         self.stopTimeout()
         if error.code != .peer, error.code != .connection { self.send(.failed(SnapshotFailed(error))) }
         self.context?.closeAfterWrites()
-        // If a disk thread is using the snapshot, the snapshot is discarded when that thread has finished.
-        if state != .busy { self.discard() }
-        if state == .deciding { self.withdrawal = error } else { self.completed(.failure(error)) }
+        self.failure = error
+        // Otherwise, the snapshot is discarded when the disk thread has finished, or when the node has decided.
+        if state != .busy, state != .deciding { self.discard() }
     }
 
+    /// Removes the files, and then reports the failure, so that the node can receive another snapshot at once.
     private func discard() {
-        guard let snapshot = self.snapshot.take(), let eventLoop = self.eventLoop else { return }
-        _ = self.threads.run(on: eventLoop) { snapshot.discard() }
+        guard let error = self.failure.take() else { return }
+        guard let snapshot = self.snapshot.take(), let eventLoop = self.eventLoop else {
+            return self.completed(.failure(error))
+        }
+        self.threads.run(on: eventLoop) { snapshot.discard() }.whenComplete { [completed = self.completed] _ in
+            completed(.failure(error))
+        }
     }
 }
 
@@ -266,7 +274,8 @@ extension SnapshotReceiver where Storage == IncomingSnapshot {
 }
 
 extension SnapshotStorage {
-    /// Returns the handler for a connection on which another node sends a snapshot.
+    /// Returns the handler for a connection on which another node sends a snapshot, and a closure that abandons the
+    /// snapshot. Call the closure on the event loop.
     ///
     /// - Parameters:
     ///   - open: Creates the storage for a snapshot that the node has accepted. May block on disk I/O.
@@ -277,7 +286,9 @@ extension SnapshotStorage {
         open: @escaping @Sendable (SnapshotOffer) throws(SnapshotError) -> Self,
         accept: @escaping @Sendable (SnapshotOffer, EventLoopPromise<Void>) -> Void,
         completed: @escaping @Sendable (Result<Installation, SnapshotError>) -> Void
-    ) -> any ChannelHandler {
-        SnapshotReceiver(settings: settings, threads: threads, open: open, accept: accept, completed: completed)
+    ) -> (handler: any ChannelHandler, cancel: (String) -> Void) {
+        let receiver = SnapshotReceiver(
+            settings: settings, threads: threads, open: open, accept: accept, completed: completed)
+        return (receiver, { receiver.cancel(because: $0) })
     }
 }

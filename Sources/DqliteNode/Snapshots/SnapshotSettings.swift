@@ -4,7 +4,7 @@ import NIOPosix
 /// Settings for transferring snapshots.
 package struct SnapshotSettings: Sendable {
     /// The size of the chunks that are sent, in bytes. The sender and the receiver each hold one chunk in memory.
-    package var chunkSize = 256 << 10
+    package var chunkSize = 1 << 20
     /// The maximum size of a received chunk, in bytes.
     var maximumChunkSize = 1 << 20
     /// How long each side waits for the next message from the other side.
@@ -19,7 +19,7 @@ package struct SnapshotSettings: Sendable {
     /// Returns a pause that is as long as the last chunk took, so that the transfer uses the disks and the network for
     /// only half of the time. The pause is shorter if the transfer would otherwise be slower than 20 MB per second.
     static func defaultPause(lastChunk: Duration) -> Duration {
-        max(.zero, min(lastChunk, .milliseconds(13) - lastChunk))
+        max(.zero, min(lastChunk, .milliseconds(52) - lastChunk))
     }
 }
 

@@ -22,6 +22,8 @@ final class Snapshots: Sendable {
         /// The running transfers by stream number, at most one for each target.
         var transfers: [UInt64: Transfer] = [:]
         var lastStream: UInt64 = 0
+        /// The snapshot that is being received.
+        var incoming: (term: Term, cancel: @Sendable () -> Void)?
     }
 
     private let state = Mutex(State())
@@ -128,31 +130,43 @@ final class Snapshots: Sendable {
 
     /// Returns the handler that receives a snapshot from a node.
     func receiver(from node: NodeID, _ member: Member) -> any ChannelHandler {
-        let isExpected = Flag()
+        let reception = Reception()
         let accept = { @Sendable (offer: SnapshotOffer, decision: EventLoopPromise<Void>) in
+            let eventLoop = decision.futureResult.eventLoop
             member.driver.append(
                 .offer(offer.term, offer.metadata, from: node) { isWanted in
                     guard isWanted else {
                         return decision.fail(SnapshotError(.rejected, "the node does not need the snapshot"))
                     }
-                    isExpected.set()
+                    reception.isWanted.store(true, ordering: .releasing)
+                    let cancel: @Sendable () -> Void = {
+                        eventLoop.execute { reception.receiver?.cancel(because: "the cluster has a newer term") }
+                    }
+                    self.state.withLock { $0.incoming = (offer.term, cancel) }
                     member.logger.notice(
                         "Receiving a snapshot, because this node lags behind the leader's log",
                         metadata: ["dqlite.peer": "\(node)", "dqlite.bytes": "\(offer.size)"])
                     decision.succeed(())
                 })
         }
-        return SnapshotReceiver(directory: member.directory, accept: accept) { result in
+        let receiver = SnapshotReceiver(directory: member.directory, accept: accept) { result in
             switch result {
             case .success(let installation):
                 if !startThread({ self.install(installation, member) }) { member.failed("cannot start a thread") }
             case .failure(let error):
-                if isExpected.isSet {
+                if reception.isWanted.load(ordering: .acquiring) {
                     member.logger.warning("Cannot receive the snapshot", metadata: ["error": "\(error)"])
                     member.driver.append(.snapshotFailed)
                 }
             }
         }
+        reception.receiver = receiver
+        return receiver
+    }
+
+    /// Stops receiving a snapshot from the leader of an earlier term, unless it is complete.
+    func abandon(before term: Term) {
+        self.state.withLock { $0.incoming?.term ?? term < term ? $0.incoming.take() : nil }?.cancel()
     }
 
     /// Replaces the databases and the log with the received snapshot. Blocks on disk I/O.
@@ -194,11 +208,10 @@ extension Member {
     }
 }
 
-/// A flag that is set once.
-private final class Flag: Sendable {
-    private let value = Atomic<Bool>(false)
-
-    var isSet: Bool { self.value.load(ordering: .acquiring) }
-
-    func set() { self.value.store(true, ordering: .releasing) }
+/// The state of a connection on which a snapshot is offered.
+///
+/// @unchecked: only the event loop of the connection uses `receiver`.
+private final class Reception: @unchecked Sendable {
+    let isWanted = Atomic(false)
+    weak var receiver: SnapshotReceiver<IncomingSnapshot>?
 }

@@ -446,7 +446,7 @@ static void lock_byte_page_is_skipped(const char *directory) {
         OK(run(writer, "INSERT INTO t VALUES(zeroblob(3000)||%d)", i));
         if (i % 7 != 0) continue;
         rp_batch *batch = rp_cut(database);
-        for (uint32_t p = 0; p < rp_batch_count(batch); p++) EXPECT(rp_batch_page(batch, p).number != lock_page);
+        for (uint32_t p = 0; p < rp_batch_count(batch); p++) EXPECT(rp_batch_number(batch, p) != lock_page);
         OK(rp_apply_batch(database, batch, ++index));
         rp_batch_release(batch);
     }
@@ -546,6 +546,7 @@ int pager_behavior(const char *directory) {
     invalid_entries_are_rejected(directory);
     lock_byte_page_is_skipped(directory);
     many_frames(directory);
+    check_spills(directory);
     reads_can_avoid_blocking(directory);
     printf("behavior: as documented\n");
     return 0;

@@ -133,10 +133,9 @@ entry entry_of(rp_batch *batch) {
     entry e = {.count = rp_batch_count(batch), .commit_size = rp_batch_commit_size(batch)};
     e.pages = malloc(e.count * sizeof *e.pages);
     for (uint32_t i = 0; i < e.count; i++) {
-        rp_page_image page = rp_batch_page(batch, i);
         void *bytes = malloc(RP_PAGE_SIZE);
-        memcpy(bytes, page.bytes, RP_PAGE_SIZE);
-        e.pages[i] = (rp_page_image){page.number, bytes};
+        OK(rp_batch_read(batch, i, bytes));
+        rp_page_image page = e.pages[i] = (rp_page_image){rp_batch_number(batch, i), bytes};
         EXPECT(page.number > 0 && page.number <= e.commit_size);
         EXPECT(i == 0 || page.number > e.pages[i - 1].number);
     }

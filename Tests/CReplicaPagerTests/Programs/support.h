@@ -60,6 +60,7 @@ void free_entry(entry *e);
 int apply_entry(rp_database *database, const entry *e, uint64_t index);
 void expect_same_file(const char *path, const char *other, const char *what);
 
-void check_scans(const char *directory); // see scans.c
+void check_scans(const char *directory);  // see scans.c
+void check_spills(const char *directory); // see spills.c
 
 #endif

@@ -548,7 +548,8 @@ int pager_torture(const char *directory, unsigned seed, int terms, int style) {
     for (int i = 0; i < REPLICAS; i++) {
         applied[i] = 0;
         paths[i] = path_in(directory, "torture", i);
-        OK(rp_open(paths[i], NULL, &replicas[i]));
+        // One replica keeps all pages in memory, and the others move most of them to spill files.
+        OK(rp_open(paths[i], &(rp_options){.memory_pages = 2 * (uint32_t)i}, &replicas[i]));
     }
     create_schema();
     double began = now();

@@ -123,12 +123,15 @@ import Testing
             leader.files.set(.held)
             let state = Monitor((accepted: 0, isDone: false))
             _ = startThread {
-                for _ in 0..<8 {
-                    do {
+                while state.withLock({ $0.accepted < 8 }) {
+                    do throws(ProposalRejection) {
                         try driver.propose([UInt8](repeating: 1, count: 200_000), term: term) { _ in }
                         state.withLock { $0.accepted += 1 }
+                    } catch .queueFull {
+                        // The engine tries again too.
                     } catch {
                         Issue.record("the proposal was rejected: \(error)")
+                        break
                     }
                 }
                 state.withLock { $0.isDone = true }

@@ -13,10 +13,11 @@ struct NaiveReplay {
 
     private static let pageSize = 4096
     private var databases: [String: Database] = [:]
+    private var reader = BatchReader()
     private(set) var entries = 0
 
     mutating func apply(_ data: [UInt8]) throws {
-        let command = try FramesCommand(entry: data)
+        guard let command = try self.reader.add(data)?.command else { return }
         var database = self.databases[command.name] ?? Database()
         for (position, number) in command.pageNumbers.enumerated() {
             let page = command.pages[position * Self.pageSize..<(position + 1) * Self.pageSize]

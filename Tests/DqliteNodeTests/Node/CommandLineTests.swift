@@ -84,8 +84,8 @@ struct CommandLineTests {
             let ended = try self.run(["node", "--data-dir", "none", "--memory-limit", bad])
             #expect(ended.status == 64)
         }
-        let ended = try self.run(["node", "--data-dir", "none", "--memory-limit", "8MiB"])
-        #expect(ended.status == 1 && ended.errors.hasPrefix("dqlite: --memory-limit is 8MiB, but must be at least "))
+        let ended = try self.run(["node", "--data-dir", "none", "--memory-limit", "8KiB"])
+        #expect(ended.status == 1 && ended.errors.hasPrefix("dqlite: --memory-limit is 8KiB, but must be "))
     }
 
     @Test func inspectChangesNothing() throws {

@@ -21,7 +21,9 @@ struct StorageConfigurationTests {
         let (engine, expected) = (configuration.engine(in: "databases"), EngineConfiguration(directory: "databases"))
         #expect(engine.directory == expected.directory)
         #expect(engine.batchesInFlight == expected.batchesInFlight)
-        #expect(engine.maximumTransactionSize == expected.maximumTransactionSize)
+        #expect(engine.maximumTransactionSize == EngineConfiguration.largestTransaction)
+        #expect(engine.maximumEntrySize == expected.maximumTransactionSize)
+        #expect(engine.pacesBatches && engine.temporarySizeGrows)
         #expect(engine.maximumStatementDuration == expected.maximumStatementDuration)
         #expect(engine.maximumTransactionDuration == expected.maximumTransactionDuration)
         #expect(engine.transactionIdleLimit == expected.transactionIdleLimit)
@@ -48,7 +50,7 @@ struct StorageConfigurationTests {
         }
         try configuration.validate()
         let (engine, log) = (configuration.engine(in: "databases"), configuration.log)
-        #expect(engine.batchesInFlight == 2)
+        #expect(engine.batchesInFlight == 2 && !engine.pacesBatches)
         #expect(engine.maximumTransactionSize == 100 << 20)
         #expect(engine.maximumStatementDuration == .seconds(10))
         #expect(engine.maximumTransactionDuration == .seconds(3))
@@ -73,7 +75,7 @@ struct StorageConfigurationTests {
             ("maximumTransactionDuration", { $0.maximumTransactionDuration = .zero }),
             ("transactionIdleLimit", { $0.transactionIdleLimit = .seconds(Int64.max) }),
             ("softMemoryLimit", { $0.softMemoryLimit = 1 << 40 }),
-            ("hardMemoryLimit", { $0.hardMemoryLimit = 100 << 20 }),
+            ("hardMemoryLimit", { $0.hardMemoryLimit = 100 << 10 }),
             ("hardMemoryLimit", { $0.hardMemoryLimit = 0 }),
             ("checkpointPages", { $0.checkpointPages = .max }),
             ("checkpointIdleLimit", { $0.checkpointIdleLimit = .seconds(-1) }),

@@ -174,9 +174,11 @@ struct ProcedureTests {
                 "dqlite sql --members 10.0.0.1:9001 bookmarks \"SELECT id, url FROM bookmark LIMIT 10\"")
             #expect(rows.hasSuffix("1\ta\n2\tb\n"))
 
-            try await cluster.run("cp bookmarks.db notes.db")
-            try await cluster.run(
-                "sqlite3 notes.db .dump | dqlite sql --members 10.0.0.1:9001 --split-transactions notes")
+            try await cluster.sql("DELETE FROM bookmark")
+            let refused = try await cluster.attempt("dqlite import --members 10.0.0.1:9001 bookmarks bookmarks.db")
+            #expect(refused.status == 1 && refused.errors.contains("or replace it (--replace)"))
+            try await cluster.run("dqlite import --members 10.0.0.1:9001 --replace bookmarks bookmarks.db")
+            try await cluster.run("dqlite import --members 10.0.0.2:9001 notes bookmarks.db")
             #expect(try await cluster.run("dqlite database list --members 10.0.0.1:9001") == "bookmarks\nnotes\n")
             try await cluster.run("dqlite database delete --members 10.0.0.1:9001 notes")
             #expect(

@@ -88,7 +88,8 @@ struct PeerRun {
         func snapshotReceiver(from node: NodeID) -> any ChannelHandler {
             ReceivedFile.makeReceiver(
                 settings: SnapshotSettings(), threads: .ofEventLoop,
-                open: { _ throws(SnapshotError) in ReceivedFile() }, accept: { $1.succeed(()) }, completed: { _ in })
+                open: { _ throws(SnapshotError) in ReceivedFile() }, accept: { $1.succeed(()) }, completed: { _ in }
+            ).handler
         }
     }
 

@@ -78,7 +78,7 @@ import Testing
     private func sizes(_ node: DqliteNodeConfiguration) -> [Int] {
         let storage = node.storage
         return [
-            storage.maximumTransactionSize, storage.softMemoryLimit, storage.hardMemoryLimit,
+            storage.maximumEntrySize, storage.softMemoryLimit, storage.hardMemoryLimit,
             storage.maximumStatementMemory, storage.maximumConnectionMemory, storage.maximumSQLMemory,
             node.limits.requestBytes,
         ].map { $0 >> 20 }
@@ -97,7 +97,7 @@ import Testing
         #expect(try self.sizes(self.node(mebibytes: 128, flags)) == [16, 8, 256, 300, 300, 300, 32])
         var node = try self.node(mebibytes: 128)
         node.storage.maximumTransactionSize = 100 << 20
-        #expect(self.sizes(node) == [100, 8, 200, 16, 32, 32, 32])
+        #expect(self.sizes(node) == [100, 8, 32, 16, 32, 32, 32])
     }
 
     @Test(arguments: [0, 1, 16, 100, 256, 1000, nil])

@@ -114,8 +114,8 @@ import Testing
 
     @Test func errorsUseTheNameThatTheUserWrote() throws {
         #expect(
-            self.problem(["maximum-transaction-size": ["256MiB"]])
-                == "--memory-limit is 256MiB, but must be at least 512MiB, which is twice --maximum-transaction-size")
+            self.problem(["soft-memory-limit": ["2MiB"], "memory-limit": ["1MiB"]])
+                == "--soft-memory-limit is 2MiB, but must be at most --memory-limit")
         #expect(
             self.problem(["heartbeat-interval": ["1s"]], ["DQLITE_ELECTION_TIMEOUT": "2s"])
                 == "DQLITE_ELECTION_TIMEOUT is 2s, but must be at least 4s, which is four times --heartbeat-interval")

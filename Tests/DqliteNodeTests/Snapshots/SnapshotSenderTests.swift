@@ -86,7 +86,7 @@ import Testing
 
     @Test(
         "the default pause halves the speed, but not below 20 MB per second",
-        arguments: [(0, 0), (1, 1), (6, 6), (10, 3), (13, 0), (1000, 0)])
+        arguments: [(0, 0), (1, 1), (26, 26), (40, 12), (52, 0), (1000, 0)])
     func defaultPause(chunk: Int, pause: Int) {
         #expect(SnapshotSettings.defaultPause(lastChunk: .milliseconds(chunk)) == .milliseconds(pause))
     }
@@ -98,7 +98,7 @@ import Testing
             machine.received(.accepted(SnapshotAccepted(chunkSize: 1000)), now: .now()) == .read(maximumSize: 1000))
         machine = SnapshotSenderMachine(settings: SnapshotSettings(), lastIndex: LogIndex(9))
         #expect(
-            machine.received(.accepted(SnapshotAccepted(chunkSize: .max)), now: .now()) == .read(maximumSize: 256 << 10)
+            machine.received(.accepted(SnapshotAccepted(chunkSize: .max)), now: .now()) == .read(maximumSize: 1 << 20)
         )
     }
 

@@ -71,7 +71,7 @@ extension PeerConnections {
         let expectation = Expectation()
         // With this defect, a crash during the installation leaves a mixture of the old and the new state.
         let hasRecord = self.cluster.defect != .snapshotWithoutRecord
-        return ReceivedSnapshot.makeReceiver(
+        let receiver = ReceivedSnapshot.makeReceiver(
             settings: self.settings,
             threads: DiskThreads { [weak self] work, cancel in
                 if let self { self.perform(DiskJob(work: work, cancel: cancel)) } else { cancel() }
@@ -89,13 +89,16 @@ extension PeerConnections {
                             return decision.fail(SnapshotError(.rejected, "the node does not need the snapshot"))
                         }
                         expectation.isWanted = true
+                        self.reception = expectation.cancel.map { (offer.term, $0) }
                         self.cluster.checks.installing(offer.metadata, on: self.host.id)
                         decision.succeed(())
                     })
             },
             completed: { [weak self] result in
+                expectation.cancel = nil
                 guard let self, !self.isOver else { return }
                 self.hasWork = true
+                if expectation.isWanted { self.reception = nil }
                 switch result {
                 case .success(let snapshot):
                     self.cluster.checks.count("snapshots received")
@@ -106,6 +109,15 @@ extension PeerConnections {
                     if expectation.isWanted { self.node.handle(.snapshotFailed) }
                 }
             })
+        expectation.cancel = receiver.cancel
+        return receiver.handler
+    }
+
+    func cancelReception(before term: Term) {
+        guard let reception = self.reception, reception.term < term else { return }
+        self.cluster.checks.count("snapshots replaced")
+        (self.reception, self.hasWork) = (nil, true)
+        reception.cancel("the cluster has a newer term")
     }
 
     private func perform(_ job: DiskJob) {
@@ -130,6 +142,7 @@ extension PeerConnections {
 /// `@unchecked Sendable`: A simulation runs one event at a time.
 private final class Expectation: @unchecked Sendable {
     var isWanted = false
+    var cancel: ((String) -> Void)?
 }
 
 /// Returns the file of a database in pieces.

@@ -32,6 +32,8 @@ final class PeerConnections: @unchecked Sendable {
     var decisions: [EventLoopPromise<Void>] = []
     /// Closures that cancel the snapshots that are being sent, by number.
     var cancellations: [UInt64: (String) -> Void] = [:]
+    /// The snapshot that is being received.
+    var reception: (term: Term, cancel: (String) -> Void)?
     /// The connection whose bytes the node is processing.
     private var current: PeerSocket?
     private var isWoken = false

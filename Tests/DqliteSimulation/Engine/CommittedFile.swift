@@ -10,8 +10,14 @@ struct CommittedFile {
     private var hashes: [UInt64] = []
     /// The combined hash of all pages after each entry. The first element is for the empty file, before entry 1.
     private var history: [UInt64] = [0]
-    /// The index of the newest entry with pages.
-    private(set) var lastCommand = LogIndex.zero
+    private var reader = BatchReader()
+    /// The indexes of the commands since the last complete batch.
+    private var commands: [LogIndex] = []
+    /// The first and the last entry of each complete batch.
+    private(set) var batches: [ClosedRange<LogIndex>] = []
+
+    /// The index of the newest entry that changes pages.
+    var lastCommand: LogIndex { self.batches.last?.upperBound ?? .zero }
 
     var hash: UInt64 { self.history[self.history.count - 1] }
 
@@ -19,12 +25,15 @@ struct CommittedFile {
 
     /// - Returns: `true` if the entry could be decoded.
     mutating func apply(_ entry: Entry) -> Bool {
-        guard entry.kind == .command else {
+        let batch: (command: FramesCommand, count: Int)?
+        do { batch = entry.kind == .command ? try self.reader.add(entry.data) : nil } catch { return false }
+        if entry.kind == .command { self.commands.append(entry.index) }
+        guard let (command, parts) = batch else {
             self.history.append(self.hash)
             return true
         }
-        guard let command = try? FramesCommand(entry: entry.data) else { return false }
-        self.lastCommand = entry.index
+        self.batches.append(self.commands[self.commands.count - parts]...entry.index)
+        self.commands = []
         for (index, number) in command.pageNumbers.enumerated() {
             let page = command.pages[index * Self.pageSize..<(index + 1) * Self.pageSize]
             self.resize(to: max(self.hashes.count, Int(number)))

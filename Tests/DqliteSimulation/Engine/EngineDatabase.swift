@@ -83,6 +83,11 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         configuration.hasOtherCopies = { true }
         if plan.readsFiles { configuration.softMemoryLimit = 4 * self.pageSize }
         configuration.batchesInFlight = plan.batchesInFlight
+        configuration.pacesBatches = plan.pacesBatches
+        if let pages = plan.partPages {
+            (configuration.partPages, configuration.memoryPages, configuration.usesParts) = (pages, pages, { true })
+        }
+        configuration.freeSpace = { _ in nil }
         configuration.checkpointPages = plan.checkpointPages
         configuration.checkpointIdleLimit = .microseconds((plan.checkpointInterval ?? .seconds(1)).microseconds)
         if self.cluster.seed.isMultiple(of: 3) { configuration.maximumReceiptMemory = 1024 }

@@ -101,4 +101,6 @@ public let allMessages: [any WireMessage.Type] = [
     MemberReport.self,
     DatabaseReport.self,
     VersionedMember.self,
+    PartCommand.self,
+    Upload.self,
 ]

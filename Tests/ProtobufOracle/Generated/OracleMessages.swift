@@ -295,4 +295,10 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("VersionedMember", Dqlite_VersionedMember.self) {
         UnsafeMutableRawPointer(dqlite__versioned_member__unpack(nil, $0, $1))
     },
+    OracleMessage("PartCommand", Dqlite_PartCommand.self) {
+        UnsafeMutableRawPointer(dqlite__part_command__unpack(nil, $0, $1))
+    },
+    OracleMessage("Upload", Dqlite_Upload.self) {
+        UnsafeMutableRawPointer(dqlite__upload__unpack(nil, $0, $1))
+    },
 ]

@@ -362,6 +362,32 @@ public nonisolated struct Dqlite_ClusterRequest: Sendable {
 
   public var reportsStatus: Bool = false
 
+  public var uploads: [Dqlite_Upload] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_Upload: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var name: String = String()
+
+  public var fileID: UInt64 = 0
+
+  public var size: UInt64 = 0
+
+  public var offset: UInt64 = 0
+
+  public var content: Data = Data()
+
+  public var replaces: Bool = false
+
+  public var cancels: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -493,6 +519,8 @@ public nonisolated struct Dqlite_ServersResponse: Sendable {
   public var databases: [String] = []
 
   public var reports: [Dqlite_NodeReport] = []
+
+  public var acceptsUpload: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1437,7 +1465,7 @@ nonisolated extension Dqlite_DeleteDatabaseRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ClusterRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0\u{3}reports_copy\0\u{3}copy_index\0\u{3}reads_pages\0\u{3}lists_databases\0\u{3}reports_status\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0\u{3}reports_copy\0\u{3}copy_index\0\u{3}reads_pages\0\u{3}lists_databases\0\u{3}reports_status\0\u{1}uploads\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1452,6 +1480,7 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
       case 5: try { try decoder.decodeSingularBoolField(value: &self.readsPages) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.listsDatabases) }()
       case 7: try { try decoder.decodeSingularBoolField(value: &self.reportsStatus) }()
+      case 8: try { try decoder.decodeRepeatedMessageField(value: &self.uploads) }()
       default: break
       }
     }
@@ -1479,6 +1508,9 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.reportsStatus != false {
       try visitor.visitSingularBoolField(value: self.reportsStatus, fieldNumber: 7)
     }
+    if !self.uploads.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.uploads, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1490,6 +1522,67 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
     if lhs.readsPages != rhs.readsPages {return false}
     if lhs.listsDatabases != rhs.listsDatabases {return false}
     if lhs.reportsStatus != rhs.reportsStatus {return false}
+    if lhs.uploads != rhs.uploads {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_Upload: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".Upload"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}file_id\0\u{1}size\0\u{1}offset\0\u{1}content\0\u{1}replaces\0\u{1}cancels\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularFixed64Field(value: &self.fileID) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.size) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.offset) }()
+      case 5: try { try decoder.decodeSingularBytesField(value: &self.content) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.replaces) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.cancels) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    if self.fileID != 0 {
+      try visitor.visitSingularFixed64Field(value: self.fileID, fieldNumber: 2)
+    }
+    if self.size != 0 {
+      try visitor.visitSingularUInt64Field(value: self.size, fieldNumber: 3)
+    }
+    if self.offset != 0 {
+      try visitor.visitSingularUInt64Field(value: self.offset, fieldNumber: 4)
+    }
+    if !self.content.isEmpty {
+      try visitor.visitSingularBytesField(value: self.content, fieldNumber: 5)
+    }
+    if self.replaces != false {
+      try visitor.visitSingularBoolField(value: self.replaces, fieldNumber: 6)
+    }
+    if self.cancels != false {
+      try visitor.visitSingularBoolField(value: self.cancels, fieldNumber: 7)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_Upload, rhs: Dqlite_Upload) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs.fileID != rhs.fileID {return false}
+    if lhs.size != rhs.size {return false}
+    if lhs.offset != rhs.offset {return false}
+    if lhs.content != rhs.content {return false}
+    if lhs.replaces != rhs.replaces {return false}
+    if lhs.cancels != rhs.cancels {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1772,7 +1865,7 @@ nonisolated extension Dqlite_Server: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ServersResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0\u{1}copies\0\u{3}lists_databases\0\u{1}databases\0\u{1}reports\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0\u{1}copies\0\u{3}lists_databases\0\u{1}databases\0\u{1}reports\0\u{3}accepts_upload\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1786,6 +1879,7 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
       case 4: try { try decoder.decodeSingularBoolField(value: &self.listsDatabases) }()
       case 5: try { try decoder.decodeRepeatedStringField(value: &self.databases) }()
       case 6: try { try decoder.decodeRepeatedMessageField(value: &self.reports) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.acceptsUpload) }()
       default: break
       }
     }
@@ -1810,6 +1904,9 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
     if !self.reports.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.reports, fieldNumber: 6)
     }
+    if self.acceptsUpload != false {
+      try visitor.visitSingularBoolField(value: self.acceptsUpload, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1820,6 +1917,7 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
     if lhs.listsDatabases != rhs.listsDatabases {return false}
     if lhs.databases != rhs.databases {return false}
     if lhs.reports != rhs.reports {return false}
+    if lhs.acceptsUpload != rhs.acceptsUpload {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

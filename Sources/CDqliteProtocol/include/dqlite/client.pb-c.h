@@ -34,6 +34,7 @@ typedef struct Dqlite__RemoveRequest Dqlite__RemoveRequest;
 typedef struct Dqlite__DumpRequest Dqlite__DumpRequest;
 typedef struct Dqlite__DeleteDatabaseRequest Dqlite__DeleteDatabaseRequest;
 typedef struct Dqlite__ClusterRequest Dqlite__ClusterRequest;
+typedef struct Dqlite__Upload Dqlite__Upload;
 typedef struct Dqlite__TransferRequest Dqlite__TransferRequest;
 typedef struct Dqlite__DescribeRequest Dqlite__DescribeRequest;
 typedef struct Dqlite__WeightRequest Dqlite__WeightRequest;
@@ -490,10 +491,57 @@ struct  Dqlite__ClusterRequest
    * Asks the node for a NodeReport about itself. Any node responds, even without a leader.
    */
   protobuf_c_boolean reports_status;
+  /*
+   * At most one piece of a SQLite file to import. Send the pieces to the leader, each after the response to the
+   * previous one. The response to the last piece arrives when the import is committed.
+   */
+  size_t n_uploads;
+  Dqlite__Upload **uploads;
 };
 #define DQLITE__CLUSTER_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_request__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0 }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL }
+
+
+/*
+ * A piece of a SQLite file. A node keeps up to 4 unfinished files, each until 60 seconds after its newest piece.
+ */
+struct  Dqlite__Upload
+{
+  ProtobufCMessage base;
+  /*
+   * Name of the database that gets the content of the file.
+   */
+  char *name;
+  /*
+   * Random number that is the same in all pieces of the file.
+   */
+  uint64_t file_id;
+  /*
+   * Size of the file in bytes.
+   */
+  uint64_t size;
+  /*
+   * Position of this piece in the file.
+   */
+  uint64_t offset;
+  /*
+   * The bytes at that position.
+   */
+  ProtobufCBinaryData content;
+  /*
+   * Whether the file may replace a database that has tables.
+   */
+  protobuf_c_boolean replaces;
+  /*
+   * Whether to give up the file instead. The response is that to the last piece: an import that is already being
+   * replicated still succeeds.
+   */
+  protobuf_c_boolean cancels;
+};
+#define DQLITE__UPLOAD__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__upload__descriptor) \
+    , (char *)protobuf_c_empty_string, 0, 0, 0, {0,NULL}, 0, 0 }
 
 
 /*
@@ -690,10 +738,14 @@ struct  Dqlite__ServersResponse
    */
   size_t n_reports;
   Dqlite__NodeReport **reports;
+  /*
+   * Whether the request has an upload, and the node is new enough for it.
+   */
+  protobuf_c_boolean accepts_upload;
 };
 #define DQLITE__SERVERS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__servers_response__descriptor) \
-    , 0,NULL, 0, 0,NULL, 0, 0,NULL, 0,NULL }
+    , 0,NULL, 0, 0,NULL, 0, 0,NULL, 0,NULL, 0 }
 
 
 /*
@@ -1469,6 +1521,25 @@ Dqlite__ClusterRequest *
 void   dqlite__cluster_request__free_unpacked
                      (Dqlite__ClusterRequest *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__Upload methods */
+void   dqlite__upload__init
+                     (Dqlite__Upload         *message);
+size_t dqlite__upload__get_packed_size
+                     (const Dqlite__Upload   *message);
+size_t dqlite__upload__pack
+                     (const Dqlite__Upload   *message,
+                      uint8_t             *out);
+size_t dqlite__upload__pack_to_buffer
+                     (const Dqlite__Upload   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__Upload *
+       dqlite__upload__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__upload__free_unpacked
+                     (Dqlite__Upload *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__TransferRequest methods */
 void   dqlite__transfer_request__init
                      (Dqlite__TransferRequest         *message);
@@ -1943,6 +2014,9 @@ typedef void (*Dqlite__DeleteDatabaseRequest_Closure)
 typedef void (*Dqlite__ClusterRequest_Closure)
                  (const Dqlite__ClusterRequest *message,
                   void *closure_data);
+typedef void (*Dqlite__Upload_Closure)
+                 (const Dqlite__Upload *message,
+                  void *closure_data);
 typedef void (*Dqlite__TransferRequest_Closure)
                  (const Dqlite__TransferRequest *message,
                   void *closure_data);
@@ -2035,6 +2109,7 @@ extern const ProtobufCMessageDescriptor dqlite__remove_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__dump_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__delete_database_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__upload__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__transfer_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__describe_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__weight_request__descriptor;

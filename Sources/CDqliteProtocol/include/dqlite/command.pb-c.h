@@ -21,6 +21,7 @@ typedef struct Dqlite__FramesCommand Dqlite__FramesCommand;
 typedef struct Dqlite__UndoCommand Dqlite__UndoCommand;
 typedef struct Dqlite__CheckpointCommand Dqlite__CheckpointCommand;
 typedef struct Dqlite__WritesCommand Dqlite__WritesCommand;
+typedef struct Dqlite__PartCommand Dqlite__PartCommand;
 typedef struct Dqlite__Receipts Dqlite__Receipts;
 typedef struct Dqlite__Receipt Dqlite__Receipt;
 
@@ -145,6 +146,32 @@ struct  Dqlite__WritesCommand
 #define DQLITE__WRITES_COMMAND__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__writes_command__descriptor) \
     , {0,NULL}, {0,NULL} }
+
+
+/*
+ * One of several entries with the pages of a large batch of transactions. No page has an effect before the last part.
+ * A barrier discards the unfinished parts of all databases. Any command that begins a batch discards those of its
+ * database, and so does a part without pages. Only a cluster with version 3 uses this command.
+ */
+struct  Dqlite__PartCommand
+{
+  ProtobufCMessage base;
+  /*
+   * The position of the part in its batch, starting at zero.
+   */
+  uint64_t position;
+  /*
+   * The number of parts in the batch. The last one contains page 1, if the batch changes it.
+   */
+  uint64_t part_count;
+  /*
+   * A FramesCommand, including its first 8 bytes. The last part can contain a WritesCommand instead.
+   */
+  ProtobufCBinaryData command;
+};
+#define DQLITE__PART_COMMAND__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__part_command__descriptor) \
+    , 0, 0, {0,NULL} }
 
 
 /*
@@ -304,6 +331,25 @@ Dqlite__WritesCommand *
 void   dqlite__writes_command__free_unpacked
                      (Dqlite__WritesCommand *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__PartCommand methods */
+void   dqlite__part_command__init
+                     (Dqlite__PartCommand         *message);
+size_t dqlite__part_command__get_packed_size
+                     (const Dqlite__PartCommand   *message);
+size_t dqlite__part_command__pack
+                     (const Dqlite__PartCommand   *message,
+                      uint8_t             *out);
+size_t dqlite__part_command__pack_to_buffer
+                     (const Dqlite__PartCommand   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__PartCommand *
+       dqlite__part_command__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__part_command__free_unpacked
+                     (Dqlite__PartCommand *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__Receipts methods */
 void   dqlite__receipts__init
                      (Dqlite__Receipts         *message);
@@ -359,6 +405,9 @@ typedef void (*Dqlite__CheckpointCommand_Closure)
 typedef void (*Dqlite__WritesCommand_Closure)
                  (const Dqlite__WritesCommand *message,
                   void *closure_data);
+typedef void (*Dqlite__PartCommand_Closure)
+                 (const Dqlite__PartCommand *message,
+                  void *closure_data);
 typedef void (*Dqlite__Receipts_Closure)
                  (const Dqlite__Receipts *message,
                   void *closure_data);
@@ -376,6 +425,7 @@ extern const ProtobufCMessageDescriptor dqlite__frames_command__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__undo_command__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__checkpoint_command__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__writes_command__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__part_command__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__receipts__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__receipt__descriptor;
 

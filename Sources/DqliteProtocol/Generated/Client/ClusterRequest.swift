@@ -20,6 +20,9 @@ public struct ClusterRequest: Hashable, Sendable {
     public var listsDatabases: Bool = false
     /// Asks the node for a NodeReport about itself. Any node responds, even without a leader.
     public var reportsStatus: Bool = false
+    /// At most one piece of a SQLite file to import. Send the pieces to the leader, each after the response to the
+    /// previous one. The response to the last piece arrives when the import is committed.
+    public var uploads: [Upload] = []
 
     @inlinable
     public init(format: UInt64 = 0) {
@@ -60,6 +63,9 @@ extension ClusterRequest: DqliteMessage {
         if self.reportsStatus {
             throw WireEncodingError(.protobufOnly, field: "ClusterRequest.reportsStatus")
         }
+        if !self.uploads.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.uploads")
+        }
         return 8
     }
 
@@ -77,6 +83,7 @@ extension ClusterRequest: DqliteMessage {
         self.readsPages = false
         self.listsDatabases = false
         self.reportsStatus = false
+        self.uploads = []
     }
 
     @inlinable
@@ -88,6 +95,7 @@ extension ClusterRequest: DqliteMessage {
         message.readsPages = false
         message.listsDatabases = false
         message.reportsStatus = false
+        message.uploads = []
         return message
     }
 }
@@ -105,6 +113,7 @@ extension ClusterRequest: ProtobufMessage {
         if self.readsPages { size &+= 2 }
         if self.listsDatabases { size &+= 2 }
         if self.reportsStatus { size &+= 2 }
+        for element in self.uploads { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         return size
     }
 
@@ -117,6 +126,7 @@ extension ClusterRequest: ProtobufMessage {
         if self.readsPages { writer.varint(1, key: ProtobufKey.readsPages) }
         if self.listsDatabases { writer.varint(1, key: ProtobufKey.listsDatabases) }
         if self.reportsStatus { writer.varint(1, key: ProtobufKey.reportsStatus) }
+        for element in self.uploads { writer.message(element, key: ProtobufKey.uploads) }
     }
 
     @inlinable
@@ -131,6 +141,9 @@ extension ClusterRequest: ProtobufMessage {
             case ProtobufKey.readsPages: self.readsPages = try reader.varint() != 0
             case ProtobufKey.listsDatabases: self.listsDatabases = try reader.varint() != 0
             case ProtobufKey.reportsStatus: self.reportsStatus = try reader.varint() != 0
+            case ProtobufKey.uploads:
+                reader.reserveCapacity(of: &self.uploads, key: key)
+                self.uploads.append(try reader.nestedMessage())
             default: try reader.skip(key)
             }
         }
@@ -147,5 +160,6 @@ extension ClusterRequest {
         @inlinable public static var readsPages: UInt32 { 40 }
         @inlinable public static var listsDatabases: UInt32 { 48 }
         @inlinable public static var reportsStatus: UInt32 { 56 }
+        @inlinable public static var uploads: UInt32 { 66 }
     }
 }

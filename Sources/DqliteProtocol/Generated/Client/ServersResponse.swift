@@ -17,6 +17,8 @@ public struct ServersResponse: Hashable, Sendable {
     public var databases: [String] = []
     /// One report if the request has set `reports_status`. None if the node is too old for it.
     public var reports: [NodeReport] = []
+    /// Whether the request has an upload, and the node is new enough for it.
+    public var acceptsUpload: Bool = false
 
     @inlinable
     public init(servers: [Server] = []) {
@@ -53,6 +55,9 @@ extension ServersResponse: DqliteMessage {
         if !self.reports.isEmpty {
             throw WireEncodingError(.protobufOnly, field: "ServersResponse.reports")
         }
+        if self.acceptsUpload {
+            throw WireEncodingError(.protobufOnly, field: "ServersResponse.acceptsUpload")
+        }
         for element in self.servers { size &+= try element.dqliteEncodedSize(revision: revision) }
         return size
     }
@@ -74,6 +79,7 @@ extension ServersResponse: DqliteMessage {
         self.listsDatabases = false
         self.databases = []
         self.reports = []
+        self.acceptsUpload = false
     }
 
     @inlinable
@@ -85,6 +91,7 @@ extension ServersResponse: DqliteMessage {
         message.listsDatabases = false
         message.databases = []
         message.reports = []
+        message.acceptsUpload = false
         return message
     }
 }
@@ -101,6 +108,7 @@ extension ServersResponse: ProtobufMessage {
         if self.listsDatabases { size &+= 2 }
         for element in self.databases { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
         for element in self.reports { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
+        if self.acceptsUpload { size &+= 2 }
         return size
     }
 
@@ -112,6 +120,7 @@ extension ServersResponse: ProtobufMessage {
         if self.listsDatabases { writer.varint(1, key: ProtobufKey.listsDatabases) }
         for element in self.databases { writer.string(element, key: ProtobufKey.databases) }
         for element in self.reports { writer.message(element, key: ProtobufKey.reports) }
+        if self.acceptsUpload { writer.varint(1, key: ProtobufKey.acceptsUpload) }
     }
 
     @inlinable
@@ -133,6 +142,7 @@ extension ServersResponse: ProtobufMessage {
             case ProtobufKey.reports:
                 reader.reserveCapacity(of: &self.reports, key: key)
                 self.reports.append(try reader.nestedMessage())
+            case ProtobufKey.acceptsUpload: self.acceptsUpload = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -148,5 +158,6 @@ extension ServersResponse {
         @inlinable public static var listsDatabases: UInt32 { 32 }
         @inlinable public static var databases: UInt32 { 42 }
         @inlinable public static var reports: UInt32 { 50 }
+        @inlinable public static var acceptsUpload: UInt32 { 56 }
     }
 }

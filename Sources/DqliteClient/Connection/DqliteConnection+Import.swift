@@ -1,0 +1,149 @@
+import DqliteProtocol
+import NIOCore
+import NIOPosix
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+extension DqliteConnection {
+    /// Sends a SQLite file to this node, which must be the leader, and waits until it is imported.
+    ///
+    /// - Parameters:
+    ///   - timeout: The time limit for checking the file and for replicating it.
+    ///   - progress: Receives the number of bytes that were sent, and their total.
+    package func importDatabase(
+        _ name: String, from path: String, replacing: Bool, timeout: Duration,
+        progress: (_ done: Int, _ total: Int) -> Void = { _, _ in }
+    ) async throws(DqliteError) {
+        let source = try await Self.blocking { () throws(DqliteError) in try ImportedFile(path) }
+        var upload = Upload(name: name, fileID: .random(in: 1...UInt64.max), size: UInt64(source.size))
+        upload.replaces = replacing
+        var offset = 0
+        while offset < source.size {
+            upload.offset = UInt64(offset)
+            upload.content = try await Self.blocking { [offset] () throws(DqliteError) in try source.piece(at: offset) }
+            offset += upload.content.count
+            progress(offset, source.size)
+            var request = ClusterRequest()
+            request.uploads = [upload]
+            let isLast = offset == source.size
+            do throws(DqliteError) {
+                let response = try await self.ask(request, DqliteCallOptions(timeout: isLast ? timeout : .seconds(60)))
+                if response.acceptsUpload { continue }
+            } catch {
+                if error.code == .cancelled || error.code == .deadlineExceeded {
+                    return try await self.cancel(upload, isComplete: isLast, because: error)
+                }
+                guard isLast else { throw error.with(outcome: .notCommitted) }
+                throw error.server == nil ? error.with(outcome: .unknown) : error
+            }
+            throw DqliteError(.invalidQuery, message: "an import needs the protobuf encoding, and a newer leader")
+        }
+    }
+
+    /// Asks the node to give up an import, and throws `error` unless it is too late for that.
+    private func cancel(_ upload: Upload, isComplete: Bool, because error: DqliteError) async throws(DqliteError) {
+        var request = ClusterRequest()
+        request.uploads = [Upload(name: upload.name, fileID: upload.fileID, cancels: true)]
+        // This task is canceled, so it could send nothing.
+        let result = await Task { [request] in try await self.ask(request, .init(timeout: .seconds(600))) }.result
+        guard case .failure(let failure) = result else { return }
+        let server = (failure as? DqliteError)?.server
+        let isKnown = server?.extendedResultCode == FailureCode.interrupted
+        throw error.with(outcome: isKnown || !isComplete ? .notCommitted : .unknown)
+    }
+
+    private static func blocking<Value: Sendable>(
+        _ body: @escaping @Sendable () throws(DqliteError) -> Value
+    ) async throws(DqliteError) -> Value {
+        do {
+            return try await NIOThreadPool.singleton.runIfActive { try body() }
+        } catch {
+            throw error as? DqliteError ?? DqliteError(.cancelled, underlyingError: error)
+        }
+    }
+}
+
+/// A SQLite file that is read without SQLite. It must therefore be complete, and must not change.
+private final class ImportedFile: Sendable {
+    private static let pieceSize = 1 << 20
+
+    let size: Int
+    private let path: String
+    private let descriptor: CInt
+    private let version: [Int]
+
+    init(_ path: String) throws(DqliteError) {
+        let descriptor = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
+        guard descriptor >= 0 else { throw Self.failure(path, String(cString: strerror(errno))) }
+        var status = stat()
+        fstat(descriptor, &status)
+        (self.path, self.descriptor, self.size, self.version) = (path, descriptor, Int(status.st_size), status.version)
+        guard status.st_mode & S_IFMT == S_IFREG else { throw Self.failure(path, "it is not a regular file") }
+        guard try self.read(0..<min(16, self.size)).elementsEqual("SQLite format 3\0".utf8) else {
+            throw Self.failure(path, self.size == 0 ? "the file is empty" : "it is not a SQLite database")
+        }
+        try self.checkIsAtRest()
+    }
+
+    deinit { close(self.descriptor) }
+
+    func piece(at offset: Int) throws(DqliteError) -> [UInt8] {
+        let bytes = try self.read(offset..<min(offset + Self.pieceSize, self.size))
+        if offset + bytes.count == self.size { try self.checkIsAtRest() }
+        return bytes
+    }
+
+    private func read(_ range: Range<Int>) throws(DqliteError) -> [UInt8] {
+        var result = 0
+        let bytes = [UInt8](unsafeUninitializedCapacity: range.count) { memory, count in
+            result =
+                range.isEmpty ? 0 : pread(self.descriptor, memory.baseAddress, range.count, off_t(range.lowerBound))
+            count = max(0, result)
+        }
+        guard bytes.count < range.count else { return bytes }
+        throw Self.failure(self.path, result < 0 ? String(cString: strerror(errno)) : "it has become shorter")
+    }
+
+    private func checkIsAtRest() throws(DqliteError) {
+        // SQLite keeps these files next to the target of a symbolic link.
+        let target = realpath(self.path, nil)
+        defer { free(target) }
+        let base = target.map { String(cString: $0) } ?? self.path
+        let isInUse = ["-wal", "-journal"].contains { suffix in
+            let descriptor = open(base + suffix, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
+            guard descriptor >= 0 else { return errno == EACCES }
+            defer { close(descriptor) }
+            // A journal that begins with zeros is not in use.
+            var first: UInt8 = 0
+            return pread(descriptor, &first, 1, 0) == 1 && first != 0
+        }
+        var status = stat()
+        guard isInUse || fstat(self.descriptor, &status) != 0 || status.version != self.version else { return }
+        throw Self.failure(
+            self.path,
+            "it is in use, or has changes in its WAL or journal; in sqlite3, run \"VACUUM INTO 'copy.db'\", and import "
+                + "the copy")
+    }
+
+    private static func failure(_ path: String, _ reason: String) -> DqliteError {
+        DqliteError(.invalidConfiguration, message: "cannot import \(path): \(reason)")
+    }
+}
+
+extension stat {
+    /// Values that change when the file is written.
+    fileprivate var version: [Int] {
+        #if canImport(Darwin)
+            let time = self.st_mtimespec
+        #else
+            let time = self.st_mtim
+        #endif
+        return [Int(self.st_size), time.tv_sec, time.tv_nsec]
+    }
+}

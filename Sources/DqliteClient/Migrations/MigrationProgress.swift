@@ -1,0 +1,40 @@
+import Logging
+import NIOCore
+import Synchronization
+
+/// Logs at regular intervals what migrations are doing.
+final class MigrationProgress: Sendable {
+    private struct State {
+        var message: Logger.Message = ""
+        var name: String?
+        var hasLogged = false
+        var task: RepeatedTask?
+    }
+
+    private let state = Mutex(State())
+
+    init(on eventLoop: any EventLoop, logger: Logger) {
+        self.wait()
+        let start = eventLoop.now
+        let task = eventLoop.scheduleRepeatedTask(initialDelay: .seconds(5), delay: .seconds(5)) { _ in
+            let (message, name) = self.state.withLock { state in
+                state.hasLogged = true
+                return (state.message, state.name)
+            }
+            var metadata: Logger.Metadata = ["seconds": "\((eventLoop.now - start).nanoseconds / 1_000_000_000)"]
+            metadata["name"] = name.map { "\($0)" }
+            logger.notice(message, metadata: metadata)
+        }
+        self.state.withLock { $0.task = task }
+    }
+
+    var hasLogged: Bool { self.state.withLock { $0.hasLogged } }
+
+    func wait() { self.begin(nil, "Waiting for a leader, or for another program that migrates the database") }
+
+    func begin(_ name: String?, _ message: Logger.Message) {
+        self.state.withLock { ($0.name, $0.message) = (name, message) }
+    }
+
+    func end() { self.state.withLock { $0.task.take() }?.cancel() }
+}

@@ -1,0 +1,203 @@
+import DqliteEngine
+import DqliteProtocol
+import DqliteThreads
+import Logging
+import NIOCore
+import NIOPosix
+import Synchronization
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+/// Receives SQLite files in pieces, checks them, and imports each one in a single transaction.
+final class Uploads: Sendable {
+    typealias Completion = @Sendable (Result<Void, EngineError>) -> Void
+
+    private static let maximumCount = 4
+    private static let idleLimit = Duration.seconds(60)
+
+    /// A file that is being received or imported. It is removed with its last reference.
+    private final class File: Sendable {
+        /// The first piece, without its content.
+        let first: Upload
+        let path: String
+        let descriptor: CInt
+        let interruption = PlainDatabase.Interruption()
+        /// The requests that wait for the outcome of the import, besides that with the last piece.
+        let waiters = Mutex<[Completion]>([])
+
+        init(_ first: Upload, path: String) throws(SnapshotError) {
+            (self.first, self.path, self.descriptor) = (first, path, try SnapshotFiles.create(path))
+        }
+
+        deinit {
+            close(self.descriptor)
+            unlink(self.path)
+            unlink(self.path + ".copy")
+        }
+    }
+
+    /// A file, the offset of its next piece, and the time since which it has been waiting for that.
+    private typealias Reception = (file: File, offset: UInt64, idleSince: ContinuousClock.Instant?)
+
+    private let directory: String
+    private let engines: EngineSlot
+    private let logger: Logger
+    private let files = Mutex<[UInt64: Reception]>([:])
+
+    /// Removes the files that an earlier process has left in the directory.
+    init(in directory: String, engines: EngineSlot, logger: Logger) {
+        (self.directory, self.engines, self.logger) = (directory, engines, logger)
+        try? SnapshotFiles.removeTree(directory)
+    }
+
+    func stop() {
+        for (file, _, _) in self.files.withLock({ exchange(&$0, with: [:]) }).values { file.interruption.request() }
+    }
+
+    /// Stores a piece. After the last one, `completion` is called when the import is committed.
+    @Sendable func receive(_ piece: Upload, completion: @escaping Completion) {
+        NIOThreadPool.singleton.submit { _ in
+            if piece.cancels { return self.cancel(piece, completion) }
+            do throws(EngineError) {
+                guard let file = try self.store(piece) else { return completion(.success(())) }
+                guard !startThread({ self.finish(file, completion) }) else { return }
+                self.end(file)
+                throw .busy("cannot start a thread")
+            } catch {
+                completion(.failure(error))
+            }
+        }
+    }
+
+    private func cancel(_ piece: Upload, _ completion: @escaping Completion) {
+        let (file, waits) = self.files.withLock { files -> (File?, Bool) in
+            guard let (file, offset, _) = files[piece.fileID], file.first.name.utf8.elementsEqual(piece.name.utf8)
+            else {
+                return (nil, false)
+            }
+            file.interruption.request()
+            guard offset == file.first.size else { return (files.removeValue(forKey: piece.fileID)?.file, false) }
+            file.waiters.withLock { $0.append(completion) }
+            return (file, true)
+        }
+        if !waits { completion(.failure(file == nil ? Self.unknownUpload : Self.canceled)) }
+    }
+
+    private static let unknownUpload = EngineError.rejected(FailureCode.notFound, "the node no longer has this upload")
+    private static let canceled = EngineError.rejected(FailureCode.interrupted, "the import was canceled")
+
+    /// Returns the file if it is complete.
+    private func store(_ piece: Upload) throws(EngineError) -> File? {
+        guard piece.offset < piece.size, piece.size - piece.offset >= piece.content.count, !piece.content.isEmpty else {
+            throw .malformed("the piece of an upload is empty, or lies outside of its file")
+        }
+        if piece.offset == 0 { try self.begin(piece) }
+        let end = piece.offset + UInt64(piece.content.count)
+        let file = self.files.withLock { files -> File? in
+            guard let (file, offset, idleSince) = files[piece.fileID], offset == piece.offset, idleSince != nil,
+                file.first.name.utf8.elementsEqual(piece.name.utf8), file.first.size == piece.size
+            else { return nil }
+            files[piece.fileID] = (file, end, nil)
+            return file
+        }
+        guard let file else { throw Self.unknownUpload }
+        do {
+            try piece.content.withUnsafeBytes {
+                try SnapshotFiles.write($0, to: file.descriptor, at: Int(piece.offset), path: file.path)
+            }
+        } catch {
+            self.end(file)
+            throw .rejected(FailureCode.full, "\(error)")
+        }
+        guard end < piece.size else { return file }
+        self.files.withLock { $0[piece.fileID]?.idleSince = .now }
+        return nil
+    }
+
+    /// Creates the file, unless its import is certain to fail.
+    private func begin(_ piece: Upload) throws(EngineError) {
+        try Engine.checkFileName(piece.name)
+        guard let engine = self.engines.engine else { throw .isReceiving }
+        if !piece.replaces, try engine.databaseNames().contains(where: { $0.utf8.elementsEqual(piece.name.utf8) }) {
+            throw .exists(piece.name)
+        }
+        guard piece.size <= EngineConfiguration.largestTransaction else {
+            throw .rejected(FailureCode.full, "a running cluster imports files of up to 16 GiB; import into a new one")
+        }
+        mkdir(self.directory, 0o700)
+        // The pages are in this file, in the transaction, in the log, and in a new database at the same time.
+        let needed = (piece.replaces ? 3 : 4) * Int(piece.size)
+        if let free = Engine.freeSpace(in: self.directory), free < needed {
+            engine.lacksSpace()
+            throw .rejected(
+                FailureCode.full,
+                "the import needs at least \(needed >> 20) MiB of disk space, but the leader has only \(free >> 20) MiB"
+            )
+        }
+        var first = piece
+        first.content = []
+        try self.files.withLock { files throws(EngineError) in
+            guard files.count < Self.maximumCount, files[piece.fileID] == nil else {
+                throw .busy("\(files.count) imports are in progress; try again later")
+            }
+            do throws(SnapshotError) {
+                let path = "\(self.directory)/\(UInt64.random(in: 0...UInt64.max))"
+                files[piece.fileID] = (try File(first, path: path), 0, .now)
+            } catch {
+                throw .rejected(FailureCode.cannotOpen, error.message)
+            }
+        }
+        self.expire(piece.fileID)
+    }
+
+    /// Removes a file once its sender has been silent for too long.
+    private func expire(_ id: UInt64) {
+        Task { [weak self] in
+            while (try? await Task.sleep(for: .seconds(5))) != nil {
+                guard let (file, _, since) = self?.files.withLock({ $0[id] }) else { return }
+                guard let since, .now - since > Self.idleLimit else { continue }
+                return NIOThreadPool.singleton.submit { [self] _ in self?.end(file) }
+            }
+        }
+    }
+
+    private func end(_ file: File, _ result: Result<Void, EngineError> = .failure(Uploads.canceled)) {
+        self.files.withLock { $0[file.first.fileID] = nil }
+        for waiter in file.waiters.withLock({ exchange(&$0, with: []) }) { waiter(result) }
+    }
+
+    private func finish(_ file: File, _ completion: @escaping Completion) {
+        let name = file.first.name
+        let metadata: Logger.Metadata = ["dqlite.database": "\(name)", "dqlite.bytes": "\(file.first.size)"]
+        self.logger.notice("Checking and importing a database", metadata: metadata)
+        let outcome = Monitor<Result<Void, EngineError>?>(nil)
+        do throws(EngineError) {
+            let path: String
+            do throws(EngineError) {
+                path = try PlainDatabase.prepare(
+                    file.path, orCopyTo: file.path + ".copy", interruption: file.interruption)
+            } catch {
+                throw .rejected(error.code, "cannot import the file: \(error.message)")
+            }
+            guard let engine = self.engines.engine else { throw .isReceiving }
+            engine.importDatabase(name, from: path, replacing: file.first.replaces, interruption: file.interruption) {
+                result in
+                outcome.withLock { $0 = result }
+                outcome.wake()
+            }
+        } catch {
+            outcome.withLock { $0 = .failure(error) }
+        }
+        // Wait here, because removing a large file would block a thread of the engine.
+        let result = outcome.wait { $0 }
+        if case .success = result { self.logger.notice("Imported a database", metadata: metadata) }
+        self.end(file, result)
+        completion(result)
+    }
+}

@@ -1,0 +1,58 @@
+package import DqliteLog
+package import DqliteRaft
+
+/// Decides which entries the log keeps.
+extension RaftCore {
+    /// Lets the log remove entries that only serve to bring other members up to date faster, because the disk is full.
+    /// Otherwise, a node whose own data has filled the disk could never write again, not even to delete rows.
+    mutating func truncateBecauseFull() {
+        self.mayTruncate = true
+        self.isDiskFull = true
+    }
+
+    func retention(now: MonotonicInstant) -> LogRetention {
+        var retention = LogRetention(checkpoints: self.released)
+        for peer in self.raft.peers {
+            // Its snapshot holds the entries that it needs.
+            if peer.needsSnapshot, !self.throttle.isCatchingUp(peer.id, now: now) { continue }
+            if let lastContact = self.lastContact[peer.id], now - lastContact < self.settings.memberTimeout {
+                retention.holders[.follower(peer.id)] = peer.match
+            }
+        }
+        if self.raft.configuration.servers.count > 1, !self.isDiskFull {
+            let last = self.raft.lastIndex.rawValue
+            retention.holders[.follower(self.raft.id)] = LogIndex(last - min(last, self.settings.trailingEntries))
+        }
+        for (stream, start) in self.streams { retention.holders[.snapshot(stream)] = start }
+        if !self.isDiskFull { retention.exempt = self.holdersThatCatchUp(now: now) }
+        return retention
+    }
+
+    /// Returns the holders that make progress. One that receives entries must catch up within the member timeout.
+    private func holdersThatCatchUp(now: MonotonicInstant) -> Set<LogRetention.Holder> {
+        let peers = self.raft.peers.filter { peer in
+            self.lastContact[peer.id].map { now - $0 < self.settings.electionTimeout * 2 } ?? false
+        }
+        let isSending = !self.streams.isEmpty && peers.contains(where: \.needsSnapshot)
+        guard isSending || now - (self.throttle.since ?? now) < self.settings.memberTimeout else { return [] }
+        let members = peers.filter { self.throttle.isCatchingUp($0.id, now: now) }
+        return Set(members.map { .follower($0.id) } + (isSending ? self.streams.keys.map { .snapshot($0) } : []))
+    }
+
+    /// Records that the log has removed entries.
+    package mutating func truncated(_ truncation: LogTruncation, now: MonotonicInstant) {
+        let retention = self.retention(now: now)
+        let isBehind = retention.exempt.contains { retention.holders[$0] ?? self.released < self.released }
+        if self.throttle.truncated(truncation, isBehind: isBehind, now: now) {
+            self.actions.notices.append(.writesSlowed)
+        }
+        let dropped = truncation.dropped.filter { $0 != .follower(self.raft.id) }
+        guard !dropped.isEmpty else { return }
+        for case .snapshot(let number) in dropped {
+            // The log no longer has the entries that follow the snapshot.
+            self.streams[number] = nil
+            self.actions.droppedStreams.append(number)
+        }
+        self.actions.notices.append(.logLimitReached(dropped: dropped, size: truncation.size))
+    }
+}

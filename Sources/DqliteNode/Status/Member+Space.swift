@@ -1,0 +1,40 @@
+import DqliteEngine
+import DqliteProtocol
+import DqliteRaft
+import DqliteThreads
+
+extension Member {
+    /// Returns why no majority of the voters can store `size` more bytes, or `nil` if one can or this is not known.
+    /// Blocks for up to 3 seconds.
+    ///
+    /// If a large transaction filled their disks halfway, they could not even store the entry that discards it.
+    func shortageOnOthers(of size: Int) -> String? {
+        let (configuration, now) = (self.driver.view.configuration, MonotonicInstant.now)
+        let responding = self.driver.inspect { $0.lastContact }.filter { id, contact in
+            configuration.isVoter(id) && now - contact < .seconds(2)
+        }
+        let addresses = responding.keys.compactMap(self.transport.address(of:))
+        guard !addresses.isEmpty else { return nil }
+        let reports = Monitor<[NodeReport]?>(nil)
+        Task { [client = self.configuration.copyClient] in
+            let found = await client.askForReports(addresses)
+            reports.withLock { $0 = found }
+            reports.wake()
+        }
+        return Self.shortage(
+            of: size, in: reports.wait(atMost: .seconds(3)) { $0 } ?? [],
+            dispensable: addresses.count - configuration.voters.count / 2,
+            segmentSize: self.configuration.storage.logSegmentSize)
+    }
+
+    /// - Parameter dispensable: The number of these voters that a majority can do without.
+    static func shortage(of size: Int, in reports: [NodeReport], dispensable: Int, segmentSize: Int) -> String? {
+        let short = reports.compactMap { report -> String? in
+            // A node with a full disk removes its old segments.
+            let free = Int(clamping: report.diskFree) + max(0, Int(clamping: report.logSize) - 2 * segmentSize)
+            return report.diskSize > 0 && free < size ? "\(report.address) has only \(free >> 20) MiB" : nil
+        }
+        guard short.count > max(0, dispensable) else { return nil }
+        return "the transaction needs \(size >> 20) MiB of disk space, but " + short.sorted().joined(separator: " and ")
+    }
+}

@@ -1,0 +1,32 @@
+package import DqliteProtocol
+import DqliteWire
+
+/// Decodes the pages of log entries with the generated decoders, which the engine does not use.
+package struct BatchReader: Sendable {
+    private struct MissingPart: Error {}
+
+    private var parts: [String: [FramesCommand]] = [:]
+
+    package init() {}
+
+    /// Returns all pages of a batch if the entry completes it, and the number of its entries.
+    package mutating func add(_ entry: [UInt8]) throws -> (command: FramesCommand, count: Int)? {
+        func decode<Command: DqliteMessage>(_ bytes: [UInt8]) throws -> Command {
+            try bytes.withUnsafeBytes { bytes in
+                var reader = WordReader(bytes, message: Command.messageName)
+                return try Command(dqlite: &reader, revision: 0)
+            }
+        }
+        let part = (try? decode(entry)) ?? PartCommand(position: 0, partCount: 1, command: entry)
+        var command: FramesCommand = try decode((try? decode(part.command) as WritesCommand)?.frames ?? part.command)
+        let earlier = self.parts.removeValue(forKey: command.name).flatMap { part.position == 0 ? nil : $0 } ?? []
+        guard earlier.count == part.position else { throw MissingPart() }
+        guard part.position + 1 == part.partCount else {
+            self.parts[command.name] = earlier + [command]
+            return nil
+        }
+        command.pageNumbers = earlier.flatMap(\.pageNumbers) + command.pageNumbers
+        command.pages = earlier.flatMap(\.pages) + command.pages
+        return (command, earlier.count + 1)
+    }
+}
