@@ -1,0 +1,139 @@
+#!/usr/bin/env python3
+"""Measures how a cluster of real processes deals with faults that do not end, and with slow links.
+
+Usage: faults.py DQLITE [SCENARIO...]
+"""
+
+import contextlib
+import signal
+import statistics
+import sys
+import threading
+import time
+
+from cluster import Cluster, Node, Session, running, spawn, wait_until
+
+SMALL_LOG = ["--maximum-log-size", "128MiB", "--log-segment-size", "16MiB"]
+
+
+def fill(node: Node, megabytes: int) -> None:
+    session = Session(node.port)
+    session.run("CREATE TABLE IF NOT EXISTS t (a)")
+    for _ in range(megabytes):
+        session.run("INSERT INTO t VALUES (zeroblob(1000000))")
+
+
+def leave_behind(cluster: Cluster, leader: Node) -> Node:
+    """Returns a node that has started again, and needs a snapshot of 250 MB over a link with 20 MB/s."""
+    late = cluster.others(leader)[0]
+    late.process.kill()
+    fill(leader, 250)
+    late.link.rate = 20e6
+    cluster.start(late)
+    wait_until(lambda: "Receiving a snapshot" in late.log)
+    return late
+
+
+def frozen_sender(dqlite: str) -> str:
+    with running(dqlite, 4, SMALL_LOG, is_faulty=True) as cluster:
+        leader = cluster.leader()
+        late = leave_behind(cluster, leader)
+        leader.process.send_signal(signal.SIGSTOP)
+        late.link.rate = float("inf")
+        second = wait_until(lambda: late.log.count("Receiving a snapshot") > 1)
+        rest = wait_until(lambda: cluster.leader(cluster.others(leader)))
+        return f"the next transfer begins after {second:.1f} s, and writes continue {rest:.1f} s later"
+
+
+def full_disk(dqlite: str) -> str:
+    with running(dqlite, 3, SMALL_LOG, is_faulty=True) as cluster:
+        leader = cluster.leader()
+        full, other = cluster.others(leader)
+        full.folder.with_suffix(".full").touch()
+        fill(leader, 40)
+        wait_until(lambda: "The log cannot grow" in full.log)
+        term = cluster.elections()
+        leader.process.kill()
+        elected = wait_until(lambda: cluster.elections() > term, limit=30)
+        full.folder.with_suffix(".full").unlink()
+        rest = wait_until(lambda: cluster.leader([full, other]))
+        return f"a leader is elected after {elected:.1f} s, and writes continue {rest:.1f} s after the disk has space"
+
+
+def hung_disk(dqlite: str) -> str:
+    with running(dqlite, 3, SMALL_LOG, is_faulty=True) as cluster:
+        leader = cluster.leader()
+        leader.folder.with_suffix(".hung").touch()
+
+        def write() -> None:
+            with contextlib.suppress(OSError):
+                fill(leader, 1000)
+
+        spawn(write)
+        start = time.monotonic()
+        cluster.leader(cluster.others(leader))
+        return f"another node commits writes after {time.monotonic() - start:.1f} s"
+
+
+def slow_link(dqlite: str) -> str:
+    with running(dqlite, is_faulty=True) as cluster:
+        leader = cluster.leader()
+        term = cluster.elections()
+        for node in cluster.nodes:
+            node.link.delay, node.link.rate = 0.05, 1e6
+        start = time.monotonic()
+        Session(leader.port).run("CREATE TABLE t AS SELECT randomblob(30000000)")
+        seconds = time.monotonic() - start
+        return f"30 MB over 8 Mbit/s take {seconds:.0f} s, with {cluster.elections() - term} elections"
+
+
+def busy_snapshot(dqlite: str) -> str:
+    with running(dqlite, 3, SMALL_LOG, is_faulty=True) as cluster:
+        leader = cluster.leader()
+        late, done, written = leave_behind(cluster, leader), threading.Event(), [0]
+
+        def write() -> None:
+            session = Session(leader.port)
+            while not done.is_set():
+                due = time.monotonic() + 1 / 14
+                session.run("REPLACE INTO t (rowid, a) VALUES (1, randomblob(1000000))")
+                written[0] += 1
+                done.wait(due - time.monotonic())
+
+        def is_current() -> bool:
+            lags = [member.get("lag") for member in cluster.status()["members"] if member["address"] == late.address]
+            return "Installed a snapshot" in late.log and lags[0] is not None and lags[0] < 10
+
+        writer = spawn(write)
+        seconds = wait_until(is_current)
+        done.set()
+        writer.join()
+        snapshots = late.log.count("Receiving a snapshot")
+        return f"caught up after {seconds:.0f} s and {snapshots} snapshots, while a client wrote {written[0]} MB"
+
+
+def round_trips(dqlite: str) -> str:
+    with running(dqlite, is_faulty=True) as cluster:
+        leader = cluster.leader()
+        fill(leader, 0)
+        for node in cluster.nodes:
+            node.link.delay = 0.05
+        end, times = time.monotonic() + 10, list[float]()
+
+        def write() -> None:
+            session = Session(leader.port)
+            while (start := time.monotonic()) < end:
+                session.run("INSERT INTO t VALUES (1)")
+                times.append(time.monotonic() - start)
+
+        for writer in [spawn(write) for _ in range(64)]:
+            writer.join()
+        return f"the median write of 64 clients takes {statistics.median(times) / 0.1:.2f} round trips of 100 ms"
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
+    for scenario in frozen_sender, full_disk, hung_disk, slow_link, busy_snapshot, round_trips:
+        if scenario.__name__ in sys.argv[2:] or len(sys.argv) == 2:
+            print(f"{scenario.__name__}: {scenario(sys.argv[1])}", flush=True)
