@@ -123,8 +123,9 @@ final class Node: @unchecked Sendable {
             guard host.isDamaged, case .damaged = error else {
                 return self.cluster.checks.report("node \(host.id) cannot read its log: \(error)")
             }
-            // Raft is reading, so it cannot handle an event now.
-            self.after(.zero) { self.fail("\(error)") }
+            // Raft is reading, so it cannot handle an event now. It reads again after each event, so time would stand
+            // still if each read caused one.
+            if !self.isEnding { self.after(.zero) { self.fail("\(error)") } }
         }
     }
 
