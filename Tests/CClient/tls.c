@@ -8,7 +8,7 @@ void try_tls(char **arguments) {
     if (dqlite_client_set_tls(client, arguments[1], arguments[2], arguments[3], name) != DQLITE_CLIENT_OK) {
         puts(dqlite_client_error_message(client));
         FAILS(dqlite_client_connect(client), MISUSE, NOT_COMMITTED, "has failed");
-    } else if (dqlite_client_exec(client, "CREATE TABLE IF NOT EXISTS t (a)") != DQLITE_CLIENT_OK) {
+    } else if (dqlite_client_exec(client, "PRAGMA user_version = 1") != DQLITE_CLIENT_OK) {
         puts(dqlite_client_error_message(client));
     } else {
         // Requests and responses span many records.
