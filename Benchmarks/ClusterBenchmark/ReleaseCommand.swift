@@ -17,6 +17,8 @@ struct ReleaseCommand: AsyncParsableCommand {
     @Option(help: "Number of rounds. The table shows medians.") var rounds = 9
     @Option(help: "Length of a round of inserts or selects in seconds.") var seconds = 1.0
     @Option(help: "Size of the large database in megabytes, or 0 for none.") var megabytes = 5000
+    @Option(parsing: .upToNextOption, help: "Numbers of clients.") var clients = [1, 16]
+    @Flag(help: "Measure only inserts.") var insertsOnly = false
     @Flag(help: "Compare inserts and selects with and without TLS instead, both with today's program.") var tls = false
 
     func run() async throws {
@@ -32,7 +34,7 @@ struct ReleaseCommand: AsyncParsableCommand {
         ])
         table.showTitles()
         try await self.withClusters(of: 3, in: directory, group) { try await self.compareLoad($0, group, &table) }
-        if !self.tls, self.megabytes > 0 {
+        if !self.tls, !self.insertsOnly, self.megabytes > 0 {
             try await self.withClusters(of: 1, in: directory, group) { try await self.compareLargeDatabase($0, &table) }
         }
         try await group.shutdownGracefully()
@@ -77,8 +79,8 @@ struct ReleaseCommand: AsyncParsableCommand {
                 for sql in Workload.schema { try await connection.execute(DqliteQuery(unsafeSQL: sql)) }
             }
         }
-        for workload in [Workload.inserts, .selects] {
-            for clients in [1, 16] {
+        for workload in self.insertsOnly ? [Workload.inserts] : [.inserts, .selects] {
+            for clients in self.clients {
                 try await self.compare("\(workload.title), \(clients) at a time, per s", clusters, &table) {
                     try await load.run(workload, on: $0, clients: clients, time: .seconds(self.seconds)).round.rate
                 }
