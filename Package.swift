@@ -212,7 +212,7 @@ let package = Package(
         .executableTarget(
             name: "embedded-benchmark",
             dependencies: [
-                "AllocationCounter", "BenchmarkSupport", "CSQLite", "Dqlite",
+                "AllocationCounter", "BenchmarkSupport", "CSQLite", "Dqlite", "TestSupport",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],

@@ -8,6 +8,11 @@ import ServiceLifecycle
 /// Compares a database in the program's own process with a client over TCP, with plain SQLite, and with GRDB.
 ///
 ///     embedded-benchmark [quick] [--grdb PROGRAM]
+///     embedded-benchmark [quick] rows
+///     embedded-benchmark [quick] live [select] [latency] [observers]
+///
+/// With `rows`, it only reads 100 rows, in process and in plain SQLite. With `live`, it runs the named parts of
+/// ``LiveBenchmark``, or all of them.
 ///
 /// The program fails if a select in the same process allocates memory more than ``maximumAllocations`` times.
 @main struct EmbeddedBenchmark {
@@ -20,20 +25,29 @@ import ServiceLifecycle
         let directory = try Disk.makeDirectory(for: "embedded-benchmark")
         defer { try? FileManager.default.removeItem(at: directory) }
         let logger = Logger(label: "embedded-benchmark") { _ in SwiftLogNoOpLogHandler() }
+        if arguments.contains("live") {
+            let parts = LiveBenchmark.Part.allCases.filter { arguments.contains($0.rawValue) }
+            return try await LiveBenchmark.run(
+                parts.isEmpty ? LiveBenchmark.Part.allCases : parts, turns: Turns(isQuick: isQuick), in: directory,
+                logger: logger)
+        }
         let database = DqliteDatabase(
             "items", configuration: .init(dataDirectory: directory.appending(path: "data").path), logger: logger)
         let services = ServiceGroup(services: [database], logger: logger)
         async let running: Void = services.run()
         try await database.waitUntilReady()
         try await self.fill(database)
+        let plain = try self.plainSubject(in: directory)
+        if arguments.contains("rows") {
+            try await Turns(isQuick: isQuick)
+                .compareReads("Read 100 rows", .scan, self.subject("in process", database), plain)
+            await services.triggerGracefulShutdown()
+            return try await running
+        }
         guard let address = database.status?.servers.first?.address else { return }
         let configuration = DqliteClientConfiguration(seeds: [address], database: "items")
         let allocations = try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
-            let plain = try PlainDatabase(path: directory.appending(path: "plain.db").path, rows: self.rows)
-            var subjects: [any Subject] = [
-                self.subject("in process", database), self.subject("TCP", client),
-                OwnSubject(name: "plain SQLite") { try plain.run($0, self.firstRow($1)) },
-            ]
+            var subjects: [any Subject] = [self.subject("in process", database), self.subject("TCP", client), plain]
             if let option = arguments.firstIndex(of: "--grdb"), option + 1 < arguments.count {
                 subjects.append(
                     try ProgramSubject(
@@ -51,7 +65,7 @@ import ServiceLifecycle
         }
     }
 
-    private static func fill(_ database: DqliteDatabase) async throws {
+    static func fill(_ database: DqliteDatabase) async throws {
         try await database.withTransaction { transaction in
             try await transaction.execute("CREATE TABLE item (id INTEGER PRIMARY KEY, name TEXT NOT NULL)")
             try await transaction.execute(
@@ -64,7 +78,12 @@ import ServiceLifecycle
     /// Returns the ID of a row that at least 100 rows follow.
     private static func firstRow(_ number: Int) -> Int { 1 + number % (self.rows - 100) }
 
-    private static func subject(_ name: String, _ database: some DqliteQueryable) -> OwnSubject {
+    static func plainSubject(in directory: URL) throws -> OwnSubject {
+        let plain = try PlainDatabase(path: directory.appending(path: "plain.db").path, rows: self.rows)
+        return OwnSubject(name: "plain SQLite") { try plain.run($0, self.firstRow($1)) }
+    }
+
+    static func subject(_ name: String, _ database: some DqliteQueryable) -> OwnSubject {
         OwnSubject(name: name) { operation, number in
             let id = self.firstRow(number)
             switch operation {
