@@ -4159,7 +4159,7 @@ const ProtobufCMessageDescriptor dqlite__database_digest__descriptor =
   (ProtobufCMessageInit) dqlite__database_digest__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[6] =
 {
   {
     "database_id",
@@ -4221,18 +4221,31 @@ static const ProtobufCFieldDescriptor dqlite__database_response__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "serves_local_reads",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseResponse, serves_local_reads),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__database_response__field_indices_by_name[] = {
   2,   /* field[2] = cluster_number */
   0,   /* field[0] = database_id */
   1,   /* field[1] = exactly_once_session */
   3,   /* field[3] = heartbeat_interval_ms */
+  5,   /* field[5] = serves_local_reads */
   4,   /* field[4] = shares_connections */
 };
 static const ProtobufCIntRange dqlite__database_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
 {
@@ -4242,7 +4255,7 @@ const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
   "Dqlite__DatabaseResponse",
   "dqlite",
   sizeof(Dqlite__DatabaseResponse),
-  5,
+  6,
   dqlite__database_response__field_descriptors,
   dqlite__database_response__field_indices_by_name,
   1,  dqlite__database_response__number_ranges,

@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[40] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[43] =
 {
   {
     "request_id",
@@ -894,10 +894,47 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[40] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "wants_commit_index",
+    1002,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, wants_commit_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "holds_snapshot",
+    1003,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, holds_snapshot),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "awaits_change",
+    1004,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, awaits_change),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
   28,   /* field[28] = add */
   29,   /* field[29] = assign */
+  42,   /* field[42] = awaits_change */
   12,   /* field[12] = batch */
   9,   /* field[9] = cancel */
   17,   /* field[17] = client */
@@ -916,6 +953,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   23,   /* field[23] = finalize */
   10,   /* field[10] = grant */
   18,   /* field[18] = heartbeat */
+  41,   /* field[41] = holds_snapshot */
   13,   /* field[13] = in_transaction */
   26,   /* field[26] = interrupt */
   16,   /* field[16] = leader */
@@ -933,6 +971,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   1,   /* field[1] = session_id */
   2,   /* field[2] = timeout_ms */
   33,   /* field[33] = transfer */
+  40,   /* field[40] = wants_commit_index */
   39,   /* field[39] = wants_declared_types */
   35,   /* field[35] = weight */
   3,   /* field[3] = window */
@@ -944,7 +983,7 @@ static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
   { 276, 36 },
   { 300, 37 },
   { 1000, 38 },
-  { 0, 40 }
+  { 0, 43 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -954,7 +993,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  40,
+  43,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   5,  dqlite__request__number_ranges,

@@ -112,7 +112,7 @@ static int copy_pages(rp_database *database, uint64_t *order, uint32_t nBackfill
         rc = rp_file_write_page(&database->file, pgno, page->slot > 0 ? image : page->bytes);
         if (rc == SQLITE_OK && ++written % SYNC_INTERVAL == 0) rc = rp_file_sync(&database->file);
         if (rc != SQLITE_OK) return rc;
-        uint32_t checksum = page->slot > 0 ? page->checksum : rp_page_checksum(page->bytes, pgno);
+        uint32_t checksum = rp_image_checksum(page, pgno);
         rp_checksums_set_stored(&database->checksums, pgno, checksum);
     }
     rp_checksums_set_stored_pages(&database->checksums, target.nPage);

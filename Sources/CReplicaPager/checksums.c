@@ -76,7 +76,7 @@ void rp_checksums_apply(rp_database *database, rp_commit entry, uint32_t first_f
         uint32_t pgno = get4byte(frame->header);
         if (pgno > entry.nPage) continue;
         const rp_page *page = atomic_load_explicit(&frame->page, memory_order_relaxed);
-        set_current(checksums, pgno, page->slot > 0 ? page->checksum : rp_page_checksum(page->bytes, pgno));
+        set_current(checksums, pgno, rp_image_checksum(page, pgno));
         if (pgno == 1) checksums->is_blank = rp_header_is_blank(page->bytes); // it is never in a spill file
         // An interrupted checkpoint may have written any part of this page.
         if (entry.index <= checksums->intent) rp_checksums_set_stored(checksums, pgno, CHANGING);

@@ -87,12 +87,21 @@ int rp_write_error(int otherwise) {
     return errno == ENOSPC || errno == EDQUOT || errno == EFBIG ? rp_disk_full() : otherwise;
 }
 
+void rp_write_back(int fd, int64_t offset, int64_t size) {
+#ifdef __linux__
+    sync_file_range(fd, offset, size, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+#else
+    (void)offset, (void)size;
+    fsync(fd);
+#endif
+}
+
 static int write_all(rp_file *file, int fd, const uint8_t *bytes, size_t count, off_t offset) {
     while (count > 0) {
         ssize_t done = file->calls.pwrite(file->calls.context, fd, bytes, count, offset);
         if (done < 0 && errno == EINTR) continue;
         if (done < 0) return rp_write_error(SQLITE_IOERR_WRITE);
-        if (done == 0) return SQLITE_FULL;
+        if (done == 0) return rp_disk_full();
         bytes += done;
         count -= (size_t)done;
         offset += done;

@@ -72,6 +72,7 @@ rp_page *rp_page_create(atomic_ullong *live); // with one reference and undefine
 int rp_page_spill(rp_database *database, rp_spill **spill, const uint8_t *bytes, uint32_t count, rp_page **pages);
 void rp_spill_release(rp_spill *spill); // `spill` may be NULL
 int rp_page_read(const rp_page *page, void *bytes);
+uint32_t rp_image_checksum(const rp_page *page, uint32_t pgno); // never reads a spill file
 int rp_page_write(rp_page *page, const void *bytes); // the page must not be shared
 rp_page *rp_page_retain(rp_page *page);
 void rp_page_release(rp_page *page); // `page` may be NULL
@@ -219,6 +220,7 @@ int rp_file_write_page(rp_file *file, uint32_t pgno, const void *bytes);
 int rp_file_truncate(rp_file *file, uint32_t nPage);
 int rp_file_sync(rp_file *file);
 int rp_disk_full(void);            // returns SQLITE_FULL; see rp_take_disk_full
+void rp_write_back(int fd, int64_t offset, int64_t size); // waits for the disk, but makes nothing durable
 int rp_write_error(int otherwise); // does the same if errno reports a lack of space
 
 // MARK: read_ahead.c
@@ -238,6 +240,13 @@ void rp_read_ahead_end(rp_read_ahead *ahead); // frees the pages
 
 // MARK: main_file.c, wal_file.c, vfs.c
 
+// See rp_connection_record_reads.
+typedef struct rp_read_record {
+    uint32_t *pages;
+    uint32_t capacity;
+    uint64_t count;
+} rp_read_record;
+
 // The main database file of a connection, with the connection's WAL-index locks.
 struct rp_main_file {
     sqlite3_file base;
@@ -248,6 +257,7 @@ struct rp_main_file {
     bool may_block;
     uint32_t reads_left; // pages that statements may still read while `may_block` is false
     bool would_block;
+    rp_read_record record;
     uint8_t version[16]; // bytes 24 to 39 of page 1, as this connection last read them
     rp_read_ahead ahead;
     pthread_mutex_t reading; // held while reading a frame's page; rp_view_shed locks it to free pages
@@ -269,7 +279,7 @@ typedef struct rp_vfs {
 
 void rp_main_file_init(rp_main_file *file, rp_view *view); // retains the view
 int rp_main_file_read(rp_main_file *file, void *bytes, int count, int64_t offset);
-int rp_main_file_count_read(rp_main_file *file); // call this before reading a page; see rp_connection_limit_reads
+int rp_main_file_count_read(rp_main_file *file, uint32_t pgno); // call this before reading a page
 void rp_main_file_save_version(rp_main_file *file, const uint8_t *page); // call this after reading page 1
 rp_main_file *rp_main_file_of(struct sqlite3 *connection); // NULL if the connection uses another VFS
 void rp_wal_file_init(rp_wal_file *file, rp_main_file *main);

@@ -42,7 +42,9 @@ int rp_main_file_read(rp_main_file *file, void *bytes, int count, int64_t offset
     return file->may_block ? rp_read_verified(database, bytes, count, offset, true) : rc;
 }
 
-int rp_main_file_count_read(rp_main_file *file) {
+int rp_main_file_count_read(rp_main_file *file, uint32_t pgno) {
+    if (file->record.count < file->record.capacity) file->record.pages[file->record.count] = pgno;
+    file->record.count++;
     if (file->may_block) return SQLITE_OK;
     if (file->reads_left == 0) {
         file->would_block = true;
@@ -68,7 +70,7 @@ static int main_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 o
     if (offset == VERSION_OFFSET && count == (int)sizeof file->version) {
         memcpy(bytes, file->version, sizeof file->version);
     } else {
-        rc = rp_main_file_count_read(file);
+        rc = rp_main_file_count_read(file, (uint32_t)(offset / RP_PAGE_SIZE) + 1);
         if (rc == SQLITE_OK) rc = rp_main_file_read(file, bytes, count, offset);
         if (rc == SQLITE_OK && offset == 0 && count == RP_PAGE_SIZE) rp_main_file_save_version(file, bytes);
     }

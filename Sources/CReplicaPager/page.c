@@ -13,10 +13,15 @@
 
 // The number of pages above which closing a file takes too long for a thread that holds locks.
 #define LARGE_SPILL 16384
+// The number of pages up to which a file can stay in the system's cache, which is 512 MiB.
+#define CACHED_SPILL 131072
+// The number of pages that are written back, or freed, at once.
+#define SPILL_STEP 4096
 
 struct rp_spill {
     atomic_uint references; // one for its writer, and one for each page
     uint32_t count;         // only its writer uses this
+    uint32_t written_back;  // the same
     int fd;
     rp_database *database;
 };
@@ -39,8 +44,14 @@ static int create_spill(rp_database *database, rp_spill **out) {
     return rc;
 }
 
-static void *close_file(void *fd) {
-    close((int)(intptr_t)fd);
+// Frees the file in steps. A file system that discards gigabytes at once delays all syncs for seconds.
+static void *close_file(void *argument) {
+    int fd = (int)(intptr_t)argument;
+    off_t size = lseek(fd, 0, SEEK_END);
+    while (size > (off_t)CACHED_SPILL * RP_PAGE_SIZE && ftruncate(fd, size -= SPILL_STEP * RP_PAGE_SIZE) == 0) {
+        usleep(20000);
+    }
+    close(fd);
     return NULL;
 }
 
@@ -66,10 +77,21 @@ static int write_slots(rp_spill *spill, uint32_t first, uint32_t count, const ui
     for (size_t done = 0; done < size;) {
         ssize_t written = pwrite(spill->fd, bytes + done, size - done, offset_of(first) + (off_t)done);
         if (written < 0 && errno == EINTR) continue;
-        if (written <= 0) return written == 0 ? SQLITE_FULL : rp_write_error(SQLITE_IOERR_WRITE);
+        if (written <= 0) return written == 0 ? rp_disk_full() : rp_write_error(SQLITE_IOERR_WRITE);
         done += (size_t)written;
     }
     return SQLITE_OK;
+}
+
+// The system would write a large file back in bursts of gigabytes, which delay the syncs of the log for so long that
+// the leader steps down. So write it back in steps, twice as fast as it grows until the disk has caught up.
+static void write_back(rp_spill *spill) {
+    if (spill->count <= CACHED_SPILL) return;
+    uint64_t goal = 2 * (uint64_t)(spill->count - CACHED_SPILL);
+    if (goal > spill->count) goal = spill->count;
+    for (; spill->written_back + SPILL_STEP <= goal; spill->written_back += SPILL_STEP) {
+        rp_write_back(spill->fd, offset_of(spill->written_back + 1), SPILL_STEP * RP_PAGE_SIZE);
+    }
 }
 
 int rp_page_spill(rp_database *database, rp_spill **spill, const uint8_t *bytes, uint32_t count, rp_page **pages) {
@@ -88,6 +110,7 @@ int rp_page_spill(rp_database *database, rp_spill **spill, const uint8_t *bytes,
         page->checksum = checksum_of(bytes + (size_t)i * RP_PAGE_SIZE);
     }
     (*spill)->count += count;
+    write_back(*spill);
     atomic_fetch_add_explicit(&(*spill)->references, count, memory_order_relaxed);
     return SQLITE_OK;
 }
@@ -102,6 +125,10 @@ rp_page *rp_page_create(atomic_ullong *live) {
     page->live = live;
     atomic_fetch_add_explicit(live, 1, memory_order_relaxed);
     return page;
+}
+
+uint32_t rp_image_checksum(const rp_page *page, uint32_t pgno) {
+    return page->slot > 0 ? page->checksum : rp_page_checksum(page->bytes, pgno);
 }
 
 int rp_page_read(const rp_page *page, void *bytes) {

@@ -148,6 +148,14 @@ void rp_connection_limit_reads(sqlite3 *connection, uint32_t pages) {
     if (file != NULL) file->reads_left = pages;
 }
 
+uint64_t rp_connection_record_reads(sqlite3 *connection, uint32_t *pages, uint32_t capacity) {
+    rp_main_file *file = rp_main_file_of(connection);
+    if (file == NULL) return 0;
+    uint64_t count = file->record.count;
+    file->record = (rp_read_record){.pages = pages, .capacity = pages == NULL ? 0 : capacity, .count = 0};
+    return count;
+}
+
 void rp_connection_set_blocking(sqlite3 *connection, bool may_block) {
     rp_main_file *file = rp_main_file_of(connection);
     if (file != NULL) file->may_block = may_block;

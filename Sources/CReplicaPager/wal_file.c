@@ -89,7 +89,7 @@ static int wal_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 of
             memset(to, 0, (size_t)part.count);
             if (stored > 0) memcpy(to, frame->header + part.at, stored);
         } else {
-            int rc = rp_main_file_count_read(file);
+            int rc = rp_main_file_count_read(file, get4byte(frame->header));
             if (rc == SQLITE_OK) rc = read_page(file, frame, to, part.count, part.at - WAL_FRAME_HDRSIZE);
             if (rc != SQLITE_OK) return rc;
             if (part.count == RP_PAGE_SIZE && get4byte(frame->header) == 1) rp_main_file_save_version(file, to);

@@ -32,6 +32,12 @@ public struct DqliteConfiguration: Sendable {
         client.connection.maximumRowSize = client.connection.maximumFrameSize
         return client
     }()
+    /// How current the data of queries must be. By default, they are linearizable and run on the leader. With
+    /// `.local`, they run on this copy. This is the same setting as in the connections of ``client``.
+    public var readConsistency: DqliteCallOptions.ReadConsistency? {
+        get { self.client.connection.readConsistency }
+        set { self.client.connection.readConsistency = newValue }
+    }
     /// The result of reading the variables, or `nil` if the program created the configuration.
     var settings: NodeSettings?
     /// The reason why the configuration could not be read, or `nil`.

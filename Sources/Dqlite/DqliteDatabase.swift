@@ -22,13 +22,12 @@ public final class DqliteDatabase: Service {
     public let client: DqliteClient
     private let name: String
     private let configuration: DqliteConfiguration
-    private let node: DqliteNode
+    let node: DqliteNode
     /// Whether this service runs the node. If not, the service of another database runs it.
     private let runsNode: Bool
     private let migrations: DqliteMigrations
-    private let readiness = Readiness<Void>()
+    private let readiness: Readiness<Void>
     private let wasRun = Atomic(false)
-    private let reader: LocalReader
     private let logger: Logger
 
     /// Creates a database with a node of its own. The initializer has no side effects; ``run()`` starts the node.
@@ -50,13 +49,16 @@ public final class DqliteDatabase: Service {
         (client.seeds, client.database, client.callTimeout) = (members, name, configuration.callTimeout)
         client.connection.dial = client.connection.dial ?? configuration.node.dial
         client.connection.tls = client.connection.tls ?? configuration.node.outgoingTLS
-        self.client = DqliteClient(configuration: client, logger: logger) { [weak node] address, limits, eventLoop in
+        let newest = node.newestIndex
+        self.client = DqliteClient(configuration: client, logger: logger) {
+            newest.value
+        } localNode: { [weak node] address, limits, eventLoop in
             guard let caller = node?.makeCaller(on: eventLoop), caller.address == address.description else {
                 return nil
             }
             return LocalTransport(caller: caller, limits: limits)
         }
-        self.reader = LocalReader(client: self.client)
+        self.readiness = Readiness()
         self.name = name
         self.configuration = configuration
         self.node = node
@@ -71,7 +73,7 @@ public final class DqliteDatabase: Service {
     /// on demand, use ``database(named:migrations:file:line:)`` instead.
     public init(_ name: String, on other: DqliteDatabase, migrations: DqliteMigrations = DqliteMigrations([])) {
         self.client = other.client.sharingConnections(with: name)
-        self.reader = other.reader
+        self.readiness = Readiness()
         self.name = name
         self.configuration = other.configuration
         self.node = other.node
@@ -79,6 +81,29 @@ public final class DqliteDatabase: Service {
         self.migrations = migrations
         self.logger = other.logger
     }
+
+    /// Creates a view of a database, which cannot run.
+    private init(_ other: DqliteDatabase, client: DqliteClient) {
+        (self.client, self.readiness, self.name) = (client, other.readiness, other.name)
+        (self.configuration, self.node, self.runsNode) = (other.configuration, other.node, false)
+        (self.migrations, self.logger) = (other.migrations, other.logger)
+        self.wasRun.store(true, ordering: .relaxed)
+    }
+
+    /// Returns the same database with another consistency for its queries, unless their options set one.
+    ///
+    /// ```swift
+    /// let bookmarks = try await database.reading(.local(after: token)).recentBookmarks(since: date)
+    /// ```
+    /// You can create one for each request, and need neither run nor close it. Writes and transactions still run on the
+    /// leader.
+    public func reading(_ consistency: DqliteCallOptions.ReadConsistency) -> DqliteDatabase {
+        DqliteDatabase(self, client: self.client.reading(consistency))
+    }
+
+    /// A token for everything that this copy has written and read so far. A local read with it sees all of that on any
+    /// copy.
+    public var readToken: DqliteReadToken { self.client.readToken }
 
     // MARK: Other databases
 
@@ -143,7 +168,7 @@ public final class DqliteDatabase: Service {
         get async {
             guard self.readiness.isReady else { return false }
             let options = DqliteCallOptions(timeout: .seconds(1))
-            return (try? await self.client.value("SELECT 1", as: Int.self, options: options)) != nil
+            return (try? await self.client.onLeader.value("SELECT 1", as: Int.self, options: options)) != nil
         }
     }
 
@@ -219,7 +244,7 @@ public final class DqliteDatabase: Service {
         guard let address = try? await self.node.waitUntilReady() else { return }
         let own = self.node.runningAddress ?? address
         // A node that is being repaired does not know the leader yet.
-        if self.runsNode { self.client.setMembers([own] + self.node.formerAddresses.filter { $0 != own }) }
+        if self.runsNode { self.client.setMembers(own: own, others: self.node.formerAddresses) }
         async let running: Void = self.client.run()
         do {
             try await self.prepare()
@@ -229,7 +254,6 @@ public final class DqliteDatabase: Service {
             guard error.code == .clientIsShutDown else { throw error }
         }
         await running
-        if self.runsNode { await self.reader.close() }
     }
 
     /// Waits for a leader that serves this database, and applies the migrations.
@@ -237,7 +261,7 @@ public final class DqliteDatabase: Service {
         while true {
             do throws(DqliteError) {
                 if self.migrations.migrations.isEmpty {
-                    _ = try await self.client.value("SELECT 1", as: Int.self)
+                    _ = try await self.client.onLeader.value("SELECT 1", as: Int.self)
                 } else {
                     try await self.client.migrate(self.migrations)
                 }
@@ -255,10 +279,10 @@ public final class DqliteDatabase: Service {
 
 extension DqliteDatabase: DqliteQueryable {
     /// Whether a call would run before the migrations.
-    private var isMigrating: Bool { !self.migrations.migrations.isEmpty && !self.readiness.isReady }
+    var isMigrating: Bool { !self.migrations.migrations.isEmpty && !self.readiness.isReady }
 
     /// Waits until the migrations are applied, but no longer than the timeout of a call.
-    private func awaitMigrations(_ options: DqliteCallOptions, _ file: String, _ line: Int) async throws(DqliteError) {
+    func awaitMigrations(_ options: DqliteCallOptions, _ file: String, _ line: Int) async throws(DqliteError) {
         let hasEnded = await withTaskGroup(of: Bool.self) { group in
             // If the database has stopped, the call itself reports that.
             group.addTask { (try? await self.readiness.wait()) != nil || !Task.isCancelled }
@@ -281,13 +305,6 @@ extension DqliteDatabase: DqliteQueryable {
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
         if self.isMigrating { try await self.awaitMigrations(options, file, line) }
-        if options.readConsistency?.acceptsAnyNode == true, self.node.isFollowing,
-            let address = self.node.runningAddress,
-            let rows = try await self.reader.query(
-                query, in: self.name, at: address, options: options, file: file, line: line)
-        {
-            return rows
-        }
         return try await self.client.query(query, options: options, file: file, line: line)
     }
 

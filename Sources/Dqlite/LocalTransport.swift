@@ -71,11 +71,13 @@ final class LocalTransport: LinkTransport {
 
     // MARK: From the client
 
-    func read(_ query: DqliteQuery, in database: String) -> RowMemory? {
+    func read(_ query: DqliteQuery, in database: String, freshness: ReadFreshness?) -> RowMemory? {
         guard let session = self.sessions.withLock({ $0.readers[database] }),
             database.isEmpty || session.database.hasSameBytes(as: database)
         else { return nil }
-        return session.read(LocalRead(query: query, sizeLimit: self.limits.maximumRowSize))
+        return session.read(
+            LocalRead(query: query, sizeLimit: self.limits.maximumRowSize), staleness: freshness?.maximumLag,
+            minimumIndex: freshness?.minimumIndex ?? 0)
     }
 
     func submit(_ request: OutgoingRequest, reply: Reply) {
@@ -278,7 +280,7 @@ final class LocalTransport: LinkTransport {
             let keepsSession = job.envelope.header.kind != .closeSession
             return (call, slot.flatMap { state.scheduler.finished($0, keepsSession: keepsSession) })
         }
-        self.caller.finished(job.envelope.header.kind, since: job.arrival, failed: call.map(deliver) != true)
+        self.caller.finished(job.envelope.header.kind, since: job.start, failed: call.map(deliver) != true)
         return next
     }
 

@@ -34,6 +34,8 @@ extension DqliteQueryable {
     /// - Parameters:
     ///   - query: The statement. Interpolated values become its parameters.
     ///   - options: Overrides for this call.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Returns: A sequence of rows. The function returns as soon as the first rows arrive.
     /// - Throws: ``DqliteError``.
     public func query(
@@ -50,6 +52,8 @@ extension DqliteQueryable {
     /// - Parameters:
     ///   - query: One statement, or several separated by semicolons. Interpolated values become the parameters.
     ///   - options: Overrides for this call.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Throws: ``DqliteError``. Its ``DqliteError/outcome-swift.property`` says whether the changes were committed.
     @discardableResult
     public func execute(
@@ -78,6 +82,8 @@ extension DqliteQueryable {
     ///   - mode: How the transaction begins.
     ///   - retry: When to run `body` again. Connections and transactions ignore this, because they belong to one node.
     ///   - options: Overrides for BEGIN and COMMIT. The timeout also limits the time for retries.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     ///   - body: The transaction's statements. It must not run BEGIN, COMMIT, or ROLLBACK.
     /// - Throws: The error that `body` throws, or ``DqliteError`` if the transaction cannot begin or be committed.
     @discardableResult

@@ -48,6 +48,8 @@ struct Progress: Sendable {
     private var failedSnapshots = 0
     /// The last commit index that was sent to the peer.
     var commitSent = LogIndex.zero
+    /// The time until which the peer learns of each commit immediately, because it has readers.
+    var hasReadersUntil: MonotonicInstant?
     /// The last heartbeat round that was sent to the peer, and the newest one that it has acknowledged.
     var roundSent: UInt64 = 0
     var roundAcknowledged: UInt64 = 0

@@ -17,6 +17,13 @@ extension Raft {
         self.leadership?.reads.add(context)
     }
 
+    /// Announces each commit to a peer immediately for the next two seconds, because clients read from that peer.
+    package mutating func noteReaders(of peer: NodeID) {
+        guard let position = self.leadership?.position(of: peer) else { return }
+        let end = self.now + .seconds(2)
+        self.leadership?.peers[position].hasReadersUntil = end
+    }
+
     /// Starts a heartbeat round if reads are waiting. Until an entry of its term is committed, the leader does not know
     /// the commit index, so reads must wait (thesis 6.4, step 1).
     mutating func beginReadRound() {

@@ -27,8 +27,9 @@ extension Raft {
             peer.probeSent = true
         }
         // Messages with entries also contain the commit index. If there are no entries to send, send the commit index
-        // in a separate message, but not before the next tick.
-        let hasNewCommit = announcesCommit && peer.state == .replicate && peer.commitSent < self.commitIndex
+        // in a separate message. Unless the peer has readers, wait for the next tick.
+        let isDue = announcesCommit || peer.hasReadersUntil.map { self.now < $0 } == true
+        let hasNewCommit = isDue && peer.state == .replicate && peer.commitSent < self.commitIndex
         if peer.roundSent < round || hasNewCommit { self.sendHeartbeat(to: &peer, round: round) }
     }
 

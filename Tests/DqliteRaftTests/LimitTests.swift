@@ -123,6 +123,20 @@ import Testing
         #expect(throws: RaftError.queueFull(limit: 2)) { try cluster[1].raft.readIndex(3) }
     }
 
+    @Test func onlyPeersWithReadersLearnOfCommitsBeforeTheNextTick() throws {
+        let cluster = self.leader { _ in }
+        cluster.run(ticks: 1)
+        cluster[1].raft.noteReaders(of: NodeID(2))
+        for hasReaders in [true, false] {
+            let index = try cluster[1].raft.propose([1], term: cluster[1].raft.term)
+            cluster.process(NodeID(1))
+            cluster.deliver()
+            #expect(cluster[1].raft.commitIndex == index && cluster[3].raft.commitIndex < index)
+            #expect((cluster[2].raft.commitIndex == index) == hasReaders)
+            cluster.run(ticks: 300)
+        }
+    }
+
     @Test func readsShareOneRound() throws {
         let cluster = self.leader { _ in }
         cluster.deliver()

@@ -346,7 +346,7 @@ final class Node: @unchecked Sendable {
         case .raft(let message): self.handle(.message(message, from: sender))
         case .snapshot(let message): self.receive(message, from: sender)
         case .readIndex(.request(let context)):
-            self.handle(.read { index in self.send(.result(context: context, index: index), to: sender) })
+            self.handle(.readers(of: sender) { self.send(.result(context: context, index: $0), to: sender) })
         case .readIndex(.result(let context, let index)):
             self.freshness.received(index, for: context)
             self.freshness.applied(through: self.database.applied)

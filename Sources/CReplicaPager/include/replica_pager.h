@@ -270,6 +270,11 @@ void rp_connection_limit_reads(struct sqlite3 *connection, uint32_t pages);
 /// If the connection is on the overlay and may block, this returns `true` after a read that had to wait.
 bool rp_connection_take_would_block(struct sqlite3 *connection);
 
+/// Records the number of each page that this connection reads from now on, as long as `pages` has space. Pages in
+/// SQLite's cache do not count, and numbers can repeat. Pass NULL to stop. Returns the number of reads since the last
+/// call, which can exceed the capacity.
+uint64_t rp_connection_record_reads(struct sqlite3 *connection, uint32_t *pages, uint32_t capacity);
+
 // MARK: Overlay and batches
 
 /// Creates an overlay on the current committed view. First apply all entries up to and including the first entry of the

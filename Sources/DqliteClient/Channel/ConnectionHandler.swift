@@ -24,6 +24,8 @@ final class ConnectionHandler: ChannelInboundHandler {
     private var timer: Scheduled<Void>?
     private var timerDeadline: NIODeadline?
     let appliedIndex = AppliedIndex()
+    /// Learns the commit index of each response before the waiting task gets the response.
+    var floor: ReadFloor?
 
     init(machine: some ConnectionStateMachine, logger: Logger) {
         self.machine = machine
@@ -74,6 +76,7 @@ final class ConnectionHandler: ChannelInboundHandler {
         }
         self.machine.received(&self.inbound, now: self.now, actions: &self.actions)
         self.appliedIndex.value.store(self.machine.appliedIndex, ordering: .relaxed)
+        self.floor?.raise(to: self.machine.commitIndex)
         self.perform()
     }
 

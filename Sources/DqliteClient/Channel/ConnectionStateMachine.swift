@@ -96,6 +96,8 @@ protocol ConnectionStateMachine {
     var nextDeadline: NIODeadline? { get }
     /// The highest `applied_index` in a response.
     var appliedIndex: UInt64 { get }
+    /// The highest `commit_index` that was received, or zero.
+    var commitIndex: UInt64 { get }
 
     /// Handles a new request.
     mutating func submit(_ request: OutgoingRequest, actions: inout [ConnectionAction])
@@ -120,6 +122,7 @@ protocol ConnectionStateMachine {
 /// Only the protobuf encoding has these features.
 extension ConnectionStateMachine {
     var appliedIndex: UInt64 { 0 }
+    var commitIndex: UInt64 { 0 }
     mutating func abandon(session _: UInt64, now _: NIODeadline, actions _: inout [ConnectionAction]) {}
     mutating func heartbeat(actions _: inout [ConnectionAction]) {}
 }

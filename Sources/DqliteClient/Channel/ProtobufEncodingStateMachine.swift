@@ -51,6 +51,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
     private var nextControlID: UInt64 = 1
     private(set) var nextDeadline: NIODeadline?
     private(set) var appliedIndex: UInt64 = 0
+    private(set) var commitIndex: UInt64 = 0
 
     init(limits: ConnectionLimits) {
         self.limits = limits
@@ -221,6 +222,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
     ) throws(WireError) {
         let id = envelope.requestID
         self.appliedIndex = max(self.appliedIndex, envelope.header.appliedIndex)
+        self.commitIndex = max(self.commitIndex, envelope.header.commitIndex)
         guard var request = self.pending[id] else {
             self.closed(self.unexpected(envelope), actions: &actions)
             return

@@ -8,11 +8,12 @@ package typealias LocalDial = @Sendable (DqliteAddress, ConnectionLimits, any Ev
 
 /// Connects to nodes.
 struct Dialer: Sendable {
-    let configuration: DqliteConnectionConfiguration
+    private(set) var configuration: DqliteConnectionConfiguration
     let maximumIdleConnections: Int
     let eventLoopGroup: any EventLoopGroup
     let logger: Logger
     let telemetry = Telemetry()
+    let floor: ReadFloor
     private let localNode: LocalDial?
     /// Replaces TCP in tests.
     private let open: Open?
@@ -23,8 +24,9 @@ struct Dialer: Sendable {
 
     init(
         _ configuration: DqliteClientConfiguration, eventLoopGroup: any EventLoopGroup, logger: Logger,
-        localNode: LocalDial? = nil, open: Open? = nil
+        localNode: LocalDial? = nil, floor: ReadFloor = ReadFloor(), open: Open? = nil
     ) {
+        self.floor = floor
         self.localNode = localNode
         self.open = open
         self.probedDatabase = configuration.findsForwardedLeader ? configuration.database : nil
@@ -46,7 +48,14 @@ struct Dialer: Sendable {
         if let open { return try await open(address) }
         return try await ConnectionLink.connect(
             to: address, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger,
-            telemetry: self.telemetry)
+            telemetry: self.telemetry, floor: self.floor)
+    }
+
+    /// The same dialer for a node that need not be the leader. Each read sets its own maximum lag.
+    var forAnyNode: Dialer {
+        var dialer = self
+        dialer.configuration.readConsistency = .stale(maximumLag: .seconds(1))
+        return dialer
     }
 
     /// Asks the node at an address for the address of the leader. Returns `nil` if the node does not know the leader.
@@ -73,6 +82,8 @@ extension DqliteClientConfiguration {
         var configuration = self.connection
         configuration.connectTimeout = self.probeTimeout
         configuration.callTimeout = self.callTimeout
+        // The client decides this for each query. Transactions must not use it.
+        if configuration.readConsistency?.tokenIndex != nil { configuration.readConsistency = nil }
         configuration.tls = configuration.tls?.knowing(seeds: self.seeds)
         return configuration
     }

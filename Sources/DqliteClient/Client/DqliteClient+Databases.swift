@@ -13,6 +13,8 @@ extension DqliteClient {
     /// - Parameters:
     ///   - name: The name of the database, which is also that of its file. The first committed write creates it.
     ///   - migrations: The migrations, for example `Migrations.all`.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Throws: ``DqliteError`` if the name is invalid, no leader is found within the timeout of a call, or a
     ///   migration fails.
     public func database(
@@ -22,7 +24,7 @@ extension DqliteClient {
         try Self.checkIsPlain(name, file, line)
         let client = self.sharingConnections(with: name)
         // Migrations may take minutes, so find out first whether there is a leader.
-        _ = try await client.value("SELECT 1", as: Int.self, file: file, line: line)
+        _ = try await client.onLeader.value("SELECT 1", as: Int.self, file: file, line: line)
         if !migrations.migrations.isEmpty { try await client.migrate(migrations, file: file, line: line) }
         return client
     }
@@ -47,6 +49,7 @@ extension DqliteClient {
         try await self.askLeader(options, isIdempotent: false, file, line) { connection, options throws(DqliteError) in
             try await connection.deleteDatabase(name, options: options)
         }
+        await self.noteChange()
     }
 
     /// Imports a SQLite file, such as a backup, into the running cluster. This requires the protobuf encoding.
@@ -60,6 +63,8 @@ extension DqliteClient {
     ///   - path: The file, which no program may be writing. It does not change.
     ///   - replacing: Whether to replace the database if it has tables. Otherwise, the call fails in that case.
     ///   - timeout: The time limit for the leader, after it has received the file.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     public func importDatabase(
         named name: String, from path: String, replacing: Bool = false, timeout: Duration = .seconds(3600),
         file: String = #fileID, line: Int = #line
@@ -73,6 +78,7 @@ extension DqliteClient {
         } catch {
             throw error.at(file: file, line: line)
         }
+        await self.noteChange()
     }
 
     /// Returns a client for another database that shares the connections of this one.
@@ -80,7 +86,8 @@ extension DqliteClient {
         var configuration = self.configuration
         configuration.database = database
         return DqliteClient(
-            configuration: configuration, dialer: self.dialer, store: self.store, logger: self.logger, sharing: self)
+            configuration: configuration, dialer: self.dialer, store: self.store, logger: self.logger, sharing: self,
+            readConsistency: self.readConsistency)
     }
 
     /// Throws an error for a URI. The name of a tenant often comes from a user, and a URI could name any database.

@@ -15,7 +15,7 @@ extension DqliteError {
 /// Learns the outcomes of writes whose responses were lost.
 extension DqliteClient {
     /// Sends a request, and returns its response.
-    typealias Send<Value> = (LeaderConnection.Lease, DqliteCallOptions, NIODeadline) async throws(DqliteError) -> Value
+    typealias Send<Value> = (MemberConnection.Lease, DqliteCallOptions, NIODeadline) async throws(DqliteError) -> Value
 
     /// Asks the leader for the response of a write.
     ///

@@ -21,6 +21,7 @@ extension DqliteClient: Service {
         let (lists, members) = AsyncStream.makeStream(of: [DqliteServer].self, bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
             group.addTask { await self.updateStore(with: lists) }
+            group.addTask { await self.readers.run() }
             await self.searchAndWatch(members) { former in group.addTask { await self.watch(former: former) } }
             members.finish()
         }
@@ -31,7 +32,7 @@ extension DqliteClient: Service {
     private typealias Members = AsyncStream<[DqliteServer]>.Continuation
 
     /// - Parameter lost: Called with each leader that the client no longer uses for new calls.
-    private func searchAndWatch(_ members: Members, lost: (LeaderConnection) -> Void) async {
+    private func searchAndWatch(_ members: Members, lost: (MemberConnection) -> Void) async {
         var hadLeader = false
         while true {
             // An idle client keeps following its cluster, whose members could otherwise all change unnoticed.
@@ -39,10 +40,11 @@ extension DqliteClient: Service {
             if Task.isCancelled { return }
             guard let (address, link) = await self.search() else { return }
             do throws(DqliteError) {
-                let leader = try await LeaderConnection(
+                let leader = try await MemberConnection(
                     on: link, address: address, database: self.configuration.database, dialer: self.dialer)
                 leader.closeFuture.whenComplete { _ in self.board.forget(leader) }
                 self.logger.debug("Found the leader", metadata: ["address": "\(address)"])
+                self.dialer.floor.foundLeader(servingLocalReads: leader.servesLocalReads, applied: link.appliedIndex)
                 self.board.publish(leader)
                 hadLeader = true
                 await self.watch(leader, members)
@@ -136,7 +138,7 @@ extension DqliteClient: Service {
     }
 
     /// Monitors the leader. Returns when the leader is lost or the task is canceled.
-    private func watch(_ leader: LeaderConnection, _ members: Members) async {
+    private func watch(_ leader: MemberConnection, _ members: Members) async {
         var wasBusy = false
         var nextRefresh = self.now
         while !Task.isCancelled {
@@ -175,14 +177,14 @@ extension DqliteClient: Service {
 
     /// Monitors a former leader until its last request has ended. If the node is frozen, its writes can be resolved as
     /// soon as their connection is closed.
-    private func watch(former leader: LeaderConnection) async {
+    private func watch(former leader: MemberConnection) async {
         while leader.hasExactlyOnceSocket, leader.isBusy, !Task.isCancelled, await self.check(leader) != nil {
             await self.board.eventLoop.wait(for: self.configuration.livenessTimeout)
         }
     }
 
     /// Returns whether a node is the leader. If it does not respond, closes its connections and returns `nil`.
-    private func check(_ leader: LeaderConnection) async -> Bool? {
+    private func check(_ leader: MemberConnection) async -> Bool? {
         do throws(DqliteError) {
             return try await self.isLeading(leader)
         } catch {
@@ -201,7 +203,7 @@ extension DqliteClient: Service {
 
     /// Asks a node whether it is the leader. A node that is only slow gets up to ten times the usual time, as long as
     /// the other members follow it. Closing its connections would only roll back healthy transactions.
-    private func isLeading(_ leader: LeaderConnection) async throws(DqliteError) -> Bool {
+    private func isLeading(_ leader: MemberConnection) async throws(DqliteError) -> Bool {
         let timeout = self.configuration.livenessTimeout
         let result = await withTaskGroup(of: Result<Bool, DqliteError>.self) { group in
             group.addTask {

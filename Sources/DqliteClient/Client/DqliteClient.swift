@@ -20,12 +20,15 @@ public final class DqliteClient: DqliteQueryable {
     let configuration: DqliteClientConfiguration
     let dialer: Dialer
     let board: LeaderBoard
+    let readers: Readers
+    /// How current the data of queries must be, or `nil` for the setting of the connections.
+    let readConsistency: DqliteCallOptions.ReadConsistency?
     let logger: Logger
     let store: (any DqliteServerStore)?
     /// The database of the client that this one shares its connections with, or `nil` if it has its own.
     let mainDatabase: String?
     /// The database as requests name it: empty if session 0 has opened it.
-    private let namedDatabase: String
+    let namedDatabase: String
     /// A description of the first invalid setting, or `nil`.
     private let problem: String?
     /// The number of short reads that ran in this process.
@@ -63,39 +66,37 @@ public final class DqliteClient: DqliteQueryable {
     }
 
     /// Creates a client that uses a node in its own process without a socket.
-    package convenience init(configuration: DqliteClientConfiguration, logger: Logger, localNode: @escaping LocalDial) {
+    ///
+    /// - Parameter localIndex: Returns the newest entry that a request can have seen on that node.
+    package convenience init(
+        configuration: DqliteClientConfiguration, logger: Logger, localIndex: @escaping @Sendable () -> UInt64 = { 0 },
+        localNode: @escaping LocalDial
+    ) {
         self.init(
             configuration: configuration,
             dialer: Dialer(
                 configuration, eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger,
-                localNode: localNode), logger: logger)
+                localNode: localNode, floor: ReadFloor(localIndex: localIndex)), logger: logger)
     }
 
-    /// Returns a connection to the node at an address, which must run in this process. The connection runs only reads
-    /// that accept any node.
-    package func openLocalReader(at address: DqliteAddress) async throws(DqliteError) -> DqliteConnection {
-        var configuration = self.dialer.configuration
-        // A follower opens a database only for stale reads. Each read sets its own maximum lag.
-        configuration.readConsistency = .stale(maximumLag: .seconds(1))
-        let link = try await self.dialer.connect(to: address)
-        return try await DqliteConnection.open(
-            on: link, address: address, database: self.mainDatabase ?? self.configuration.database,
-            configuration: configuration,
-            eventLoopGroup: self.dialer.eventLoopGroup, logger: self.logger,
-            deadline: self.now + TimeAmount(clamping: configuration.connectTimeout), isStateless: true)
+    /// Sets the address of the node in this process, and further ones at which the client first looks for the leader.
+    /// Call this before ``run()``.
+    package func setMembers(own: DqliteAddress, others: [DqliteAddress]) {
+        self.board.set(members: [own] + others.filter { $0 != own })
+        self.readers.prefer(own)
     }
-
-    /// Sets the addresses at which the client first looks for the leader. Call this before ``run()``.
-    package func setMembers(_ addresses: [DqliteAddress]) { self.board.set(members: addresses) }
 
     /// - Parameter main: The client whose connections this one shares.
     init(
         configuration: DqliteClientConfiguration, dialer: Dialer, store: (any DqliteServerStore)? = nil, logger: Logger,
-        sharing main: DqliteClient? = nil
+        sharing main: DqliteClient? = nil, readConsistency: DqliteCallOptions.ReadConsistency? = nil
     ) {
         self.configuration = configuration
         self.dialer = dialer
         self.board = main?.board ?? LeaderBoard(eventLoop: dialer.eventLoopGroup.next())
+        self.readers = main?.readers ?? Readers(configuration, dialer: dialer, board: self.board)
+        let configured = configuration.connection.readConsistency
+        self.readConsistency = readConsistency ?? (configured?.tokenIndex == nil ? nil : configured)
         self.store = store
         self.logger = logger
         self.mainDatabase = main.map { $0.mainDatabase ?? $0.configuration.database }
@@ -132,9 +133,24 @@ public final class DqliteClient: DqliteQueryable {
                 try await self.query(query, options: options.measured, file: file, line: line)
             }
         }
-        if !options.includesDeclaredTypes, let result = self.read(query) {
+        let consistency = options.readConsistency ?? self.readConsistency
+        if !options.includesDeclaredTypes, let result = self.read(query, consistency) {
             await self.yieldIfNeeded()
             return result
+        }
+        var options = options
+        options.readConsistency = consistency
+        guard self.mayReadOnAnyNode(consistency) else { return try await self.queryLeader(query, options, file, line) }
+        return try await self.queryAnyNode(query, options, file, line)
+    }
+
+    func queryLeader(
+        _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int
+    ) async throws(DqliteError) -> DqliteRowSequence {
+        var options = options
+        // A follower can apply an entry before the leader does.
+        if self.readers.isUsed {
+            options.minimumIndex = max(options.minimumIndex, self.dialer.floor.minimumIndex(isLocal: false))
         }
         return try await self.attempt(query, options, file, line) {
             (lease, options, deadline) async throws(DqliteError) in
@@ -164,13 +180,19 @@ public final class DqliteClient: DqliteQueryable {
         }
     }
 
-    /// Runs a short read if the leader is in this process. Returns `nil` if the read has to run as a request, which
+    /// Runs a short read if the node in this process can. Returns `nil` if the read has to run as a request, which
     /// reports all errors.
-    private func read(_ query: DqliteQuery) -> DqliteRowSequence? {
+    private func read(_ query: DqliteQuery, _ consistency: DqliteCallOptions.ReadConsistency?) -> DqliteRowSequence? {
         guard self.dialer.hasLocalNode, query.bindings.problem == nil, self.problem == nil, !Task.isCancelled,
             OpenTransaction.current.isEmpty
         else { return nil }
-        return self.board.currentLeader?.read(query, in: self.namedDatabase).map { DqliteRowSequence($0) }
+        let rows =
+            if let consistency, let freshness = self.dialer.floor.freshness(for: consistency, isLocal: true) {
+                self.readers.current?.read(query, in: self.namedDatabase, freshness: freshness)
+            } else {
+                self.board.currentLeader?.read(query, in: self.namedDatabase)
+            }
+        return rows.map { DqliteRowSequence($0) }
     }
 
     /// Lets other tasks run from time to time. A task that only runs short reads never waits, so it could otherwise
@@ -226,7 +248,7 @@ public final class DqliteClient: DqliteQueryable {
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line,
         _ body: (DqliteConnection) async throws -> Value
     ) async throws -> Value {
-        let session: LeaderConnection.Lease
+        let session: MemberConnection.Lease
         do throws(DqliteError) {
             var attempts = try self.begin(options)
             session = try await self.openSession(&attempts)
@@ -248,7 +270,7 @@ public final class DqliteClient: DqliteQueryable {
     /// Opens a session with the leader. The caller must close its connection, and keep the lease until then, because
     /// the client monitors a leader only while leases exist.
     func openSession(_ attempts: inout Attempts, for use: CallLimits.Use = .session) async throws(DqliteError)
-        -> LeaderConnection.Lease
+        -> MemberConnection.Lease
     {
         while true {
             let leader = try await self.board.leader(until: attempts.deadline)
@@ -272,10 +294,11 @@ public final class DqliteClient: DqliteQueryable {
         try OpenTransaction.check(self, onlyReads: onlyReads)
         if let problem = self.problem { throw DqliteError(.invalidConfiguration, message: problem) }
         let timeout = options.timeout ?? self.configuration.callTimeout
-        return Attempts(until: self.now + TimeAmount(clamping: timeout), policy: self.configuration.retry)
+        return Attempts(
+            until: options.deadline ?? self.now + TimeAmount(clamping: timeout), policy: self.configuration.retry)
     }
 
-    func note(_ error: DqliteError, _ leader: LeaderConnection) {
+    func note(_ error: DqliteError, _ leader: MemberConnection) {
         guard error.isAboutLeader else { return }
         self.board.note(error)
         self.board.forget(leader, hint: error.leaderHint)
@@ -283,7 +306,7 @@ public final class DqliteClient: DqliteQueryable {
 
     /// Forgets the leader if the error means that the leader is lost. Ignores a closed connection, because the program
     /// may have closed it.
-    func noteLeadership(_ error: DqliteError, _ leader: LeaderConnection) {
+    func noteLeadership(_ error: DqliteError, _ leader: MemberConnection) {
         if error.code != .connectionClosed { self.note(error, leader) }
     }
 }

@@ -40,6 +40,9 @@ public struct DqliteClientConfiguration: Hashable, Sendable {
     /// The largest number of idle connections that the client keeps open with the dqlite encoding. With the protobuf
     /// encoding, the client uses a single connection.
     public var maximumIdleConnections = 16
+    /// The member that runs local reads and live queries, for example the nearest one. By default, the client picks a
+    /// follower at random. The leader runs them while that member cannot.
+    public var preferredReader: DqliteAddress?
     /// Whether the client recognizes the leader at an address that the leader does not advertise, such as a forwarded
     /// port. This takes another request to each follower, and requires the protobuf encoding.
     package var findsForwardedLeader = false

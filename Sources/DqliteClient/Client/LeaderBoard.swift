@@ -4,13 +4,15 @@ import Synchronization
 /// The current leader. Calls wait here for a leader, and ``DqliteClient/run()`` waits here until a call needs one.
 final class LeaderBoard: Sendable {
     private struct State {
-        var leader: LeaderConnection?
-        var waiters: [UInt64: Completion<LeaderConnection>] = [:]
+        var leader: MemberConnection?
+        var waiters: [UInt64: Completion<MemberConnection>] = [:]
         var lastWaiter: UInt64 = 0
         /// The members of the cluster, according to the last leader.
         var members: [DqliteAddress] = []
         /// The voters among them. Other members do not name the leader.
         var voters: [DqliteAddress] = []
+        /// The members that receive entries.
+        var replicas: [DqliteAddress] = []
         /// The leader's address, according to a node that is not the leader.
         var hint: DqliteAddress?
         var lastError: DqliteError?
@@ -31,14 +33,14 @@ final class LeaderBoard: Sendable {
     // MARK: For calls
 
     /// The leader, or `nil` if the client has to find one.
-    var currentLeader: LeaderConnection? { self.state.withLock { $0.leader } }
+    var currentLeader: MemberConnection? { self.state.withLock { $0.leader } }
 
     /// Returns the leader. If there is none, waits until the client finds one.
     ///
     /// - Throws: ``DqliteError`` with the code ``DqliteError/Code-swift.struct/noLeader`` if no leader is found before
     ///   the deadline.
-    func leader(until deadline: NIODeadline) async throws(DqliteError) -> LeaderConnection {
-        let waiter = Completion<LeaderConnection>()
+    func leader(until deadline: NIODeadline) async throws(DqliteError) -> MemberConnection {
+        let waiter = Completion<MemberConnection>()
         let (number, wake) = try self.state.withLock {
             state throws(DqliteError) -> (UInt64?, Completion<Void>?) in
             if state.isShutDown { throw Self.shutDown }
@@ -61,7 +63,7 @@ final class LeaderBoard: Sendable {
     }
 
     /// Forgets the leader, because it lost leadership or cannot be reached.
-    func forget(_ leader: LeaderConnection, hint: DqliteAddress? = nil) {
+    func forget(_ leader: MemberConnection, hint: DqliteAddress? = nil) {
         let wake = self.state.withLock { state -> Completion<Void>? in
             guard state.leader === leader else { return nil }
             state.leader = nil
@@ -97,7 +99,7 @@ final class LeaderBoard: Sendable {
     /// Waits until the leader is lost, but no longer than `duration`.
     ///
     /// - Returns: `true` if the leader is lost.
-    func waitForLoss(of leader: LeaderConnection, atMost duration: Duration) async -> Bool {
+    func waitForLoss(of leader: MemberConnection, atMost duration: Duration) async -> Bool {
         await self.pause(atMost: duration) { $0.leader !== leader }
         return self.state.withLock { $0.leader !== leader }
     }
@@ -114,7 +116,15 @@ final class LeaderBoard: Sendable {
 
     func set(_ servers: [DqliteServer]) {
         let voters = servers.filter { $0.role == .voter }
-        self.state.withLock { ($0.members, $0.voters) = (servers.map(\.address), voters.map(\.address)) }
+        let replicas = servers.filter { $0.role != .spare }.map(\.address)
+        self.state.withLock {
+            ($0.members, $0.voters, $0.replicas) = (servers.map(\.address), voters.map(\.address), replicas)
+        }
+    }
+
+    /// The members with a copy of the data, except for the current leader.
+    var followers: [DqliteAddress] {
+        self.state.withLock { state in state.replicas.filter { $0 != state.leader?.address } }
     }
 
     func set(members: [DqliteAddress]) { self.state.withLock { $0.members = members } }
@@ -124,8 +134,8 @@ final class LeaderBoard: Sendable {
     }
 
     /// Passes the new leader to all waiting calls.
-    func publish(_ leader: LeaderConnection) {
-        let waiters = self.state.withLock { state -> [Completion<LeaderConnection>] in
+    func publish(_ leader: MemberConnection) {
+        let waiters = self.state.withLock { state -> [Completion<MemberConnection>] in
             state.leader = leader
             state.hint = nil
             state.lastError = nil
@@ -137,7 +147,7 @@ final class LeaderBoard: Sendable {
 
     /// Fails all waiting calls with the given error.
     func fail(_ error: DqliteError) {
-        let waiters = self.state.withLock { state -> [Completion<LeaderConnection>] in
+        let waiters = self.state.withLock { state -> [Completion<MemberConnection>] in
             defer { state.waiters = [:] }
             return Array(state.waiters.values)
         }
@@ -146,7 +156,7 @@ final class LeaderBoard: Sendable {
 
     /// Fails all waiting and future calls.
     func end() {
-        let leader = self.state.withLock { state -> LeaderConnection? in
+        let leader = self.state.withLock { state -> MemberConnection? in
             state.isShutDown = true
             defer { state.leader = nil }
             return state.leader

@@ -49,8 +49,10 @@ extension DqliteCluster {
     /// Changes the role of a member. A new voter first receives all data, however long that takes. A leader that loses
     /// its vote first transfers its leadership.
     ///
-    /// - Parameter isAutomatic: Whether the cluster may change the role later, to replace an absent voter with a
-    ///   standby.
+    /// - Parameters:
+    ///   - role: The new role.
+    ///   - id: The ID of the member.
+    ///   - isAutomatic: Whether the cluster may change the role later, to replace an absent voter with a standby.
     /// - Throws: An error with the reason if the change would cost the majority.
     public func assign(_ role: DqliteRole, to id: UInt64, isAutomatic: Bool = false) async throws(DqliteError) {
         let status = try await self.statusWithLeader()

@@ -11,6 +11,8 @@ final class ConnectionLink: Sendable {
     private let transport: any LinkTransport
     let heartbeats: Heartbeats
     let telemetry: Telemetry?
+    /// The floor that the responses on this connection raise, or `nil` if there is none.
+    let floor: ReadFloor?
     /// The number of calls to a node in the same process.
     private let localCalls = Atomic<UInt64>(0)
     private let lastRequestID = Atomic<UInt64>(0)
@@ -23,8 +25,9 @@ final class ConnectionLink: Sendable {
     /// ``Requester/nodeReadsRevisions()``.
     let readsRevisions = Mutex<Bool?>(nil)
 
-    init(transport: any LinkTransport, encoding: WireEncoding, telemetry: Telemetry? = nil) {
+    init(transport: any LinkTransport, encoding: WireEncoding, telemetry: Telemetry? = nil, floor: ReadFloor? = nil) {
         self.telemetry = telemetry
+        self.floor = floor
         self.transport = transport
         self.heartbeats = Heartbeats(transport: transport)
         self.encoding = encoding
@@ -56,6 +59,8 @@ final class ConnectionLink: Sendable {
         return self.lastSessionID.wrappingAdd(1, ordering: .relaxed).newValue
     }
 
+    var sessionCount: Int { self.openSessions.load(ordering: .relaxed) }
+
     /// Ends a session. Returns `true` if no other session is open.
     func endSession() -> Bool { self.openSessions.wrappingSubtract(1, ordering: .acquiringAndReleasing).newValue == 0 }
 
@@ -67,7 +72,10 @@ final class ConnectionLink: Sendable {
         self.newestRevisions.withLock { $0[kind] = min($0[kind] ?? .max, revision) }
     }
 
-    func read(_ query: DqliteQuery, in database: String) -> RowMemory? { self.transport.read(query, in: database) }
+    func read(_ query: DqliteQuery, in database: String, freshness: ReadFreshness?) -> RowMemory? {
+        self.transport.read(query, in: database, freshness: freshness)
+    }
+
     func submit(_ request: OutgoingRequest, reply: Reply) { self.transport.submit(request, reply: reply) }
     func cancel(_ id: UInt64) { self.transport.cancel(id) }
     func consumed(_ id: UInt64, bytes: Int) { self.transport.consumed(id, bytes: bytes) }
@@ -104,13 +112,14 @@ extension ConnectionLink {
     convenience init(channel: any Channel, encoding: WireEncoding, telemetry: Telemetry? = nil) throws {
         let handler = try channel.pipeline.syncOperations.handler(type: ConnectionHandler.self)
         self.init(
-            transport: ChannelTransport(channel: channel, handler: handler), encoding: encoding, telemetry: telemetry)
+            transport: ChannelTransport(channel: channel, handler: handler), encoding: encoding, telemetry: telemetry,
+            floor: handler.floor)
     }
 
     /// Connects to a node. If the task is canceled, closes the connection as soon as it is established.
     static func connect(
         to address: DqliteAddress, configuration: DqliteConnectionConfiguration,
-        eventLoopGroup: any EventLoopGroup, logger: Logger, telemetry: Telemetry? = Telemetry()
+        eventLoopGroup: any EventLoopGroup, logger: Logger, telemetry: Telemetry? = Telemetry(), floor: ReadFloor? = nil
     ) async throws(DqliteError) -> ConnectionLink {
         if let problem = configuration.problem { throw DqliteError(.invalidConfiguration, message: problem) }
         let timeout = TimeAmount(clamping: configuration.connectTimeout)
@@ -128,8 +137,9 @@ extension ConnectionLink {
             let attach: @Sendable () throws -> ConnectionLink = {
                 guard channel.isActive else { throw ChannelError.ioOnClosedChannel }
                 try channel.syncOptions?.setOption(.autoRead, value: false)
-                try channel.pipeline.syncOperations.addHandler(
-                    ConnectionHandler(configuration: configuration, logger: logger))
+                let handler = try ConnectionHandler(configuration: configuration, logger: logger)
+                handler.floor = floor
+                try channel.pipeline.syncOperations.addHandler(handler)
                 return try ConnectionLink(channel: channel, encoding: configuration.encoding.wire, telemetry: telemetry)
             }
             let loop = channel.eventLoop

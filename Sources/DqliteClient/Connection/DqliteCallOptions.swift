@@ -8,12 +8,21 @@ public struct DqliteCallOptions: Hashable, Sendable {
             case linearizable
             case leader
             case stale(maximumLag: Duration)
+            case local(maximumLag: Duration, after: UInt64)
         }
 
         let base: Base
 
-        /// Whether any node can run the read.
-        package var acceptsAnyNode: Bool { if case .stale = self.base { true } else { false } }
+        /// How old the data may be if any node can run the read, or `nil` if only the leader can.
+        var maximumLag: Duration? {
+            switch self.base {
+            case .linearizable, .leader: nil
+            case .stale(let lag), .local(let lag, _): lag
+            }
+        }
+
+        /// The entry that the token of a local read names, zero without a token, or `nil` for other reads.
+        var tokenIndex: UInt64? { if case .local(_, let index) = self.base { index } else { nil } }
 
         /// The read sees every write that was acknowledged before the read began.
         public static var linearizable: ReadConsistency { ReadConsistency(base: .linearizable) }
@@ -28,6 +37,23 @@ public struct DqliteCallOptions: Hashable, Sendable {
         public static func stale(maximumLag: Duration) -> ReadConsistency {
             ReadConsistency(base: .stale(maximumLag: maximumLag))
         }
+
+        /// The read runs on a nearby copy, and lags by at most a second. See ``local(maximumLag:after:)``.
+        public static var local: ReadConsistency { .local() }
+
+        /// Returns a setting with which a read runs on the node in the same process, or else on a follower.
+        ///
+        /// The read sees everything that the same client has written or read before. It also sees all writes of others
+        /// that were acknowledged at least `maximumLag` ago. If that node is too far behind, the leader runs it.
+        ///
+        /// - Parameters:
+        ///   - maximumLag: How old the data may be. The client rounds this down to whole milliseconds.
+        ///   - token: The ``DqliteClient/readToken`` of another client. The read also sees what that one had seen.
+        public static func local(
+            maximumLag: Duration = .seconds(1), after token: DqliteReadToken? = nil
+        ) -> ReadConsistency {
+            ReadConsistency(base: .local(maximumLag: maximumLag, after: token?.index ?? 0))
+        }
     }
 
     /// The time limit for the response, or for the first row of a query. `nil` means the connection's limit.
@@ -40,6 +66,14 @@ public struct DqliteCallOptions: Hashable, Sendable {
     public var readConsistency: ReadConsistency?
     /// Whether a query also returns ``DqliteColumns/declaredTypes``.
     public var includesDeclaredTypes = false
+    /// The end of the call if an earlier attempt has used some of its time.
+    var deadline: NIODeadline?
+    /// An entry that the statement must see, or zero.
+    var minimumIndex: UInt64 = 0
+    /// Whether the query reads the snapshot of its session.
+    var holdsSnapshot = false
+    /// Whether the request only waits for a change of what the session has read from its snapshot.
+    var awaitsChange = false
     /// The identity of the request if it is an exactly-once write.
     var write: ExactlyOnceWrite?
     /// Whether the request begins a transaction for which the client sends heartbeats.

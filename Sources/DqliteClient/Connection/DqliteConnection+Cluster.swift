@@ -47,7 +47,11 @@ extension DqliteConnection {
     /// Transfers leadership from this node, which must be the leader, to another voter, and waits until that voter
     /// serves clients.
     ///
-    /// - Parameter id: The ID of the new leader, or `nil` to let the leader choose a voter whose log is up to date.
+    /// - Parameters:
+    ///   - id: The ID of the new leader, or `nil` to let the leader choose a voter whose log is up to date.
+    ///   - options: Overrides for this call.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     public func transferLeadership(
         to id: UInt64? = nil, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
@@ -109,7 +113,11 @@ extension DqliteConnection {
     /// With the protobuf encoding, the files must have less than 2 GiB in total. With the dqlite encoding, the response
     /// must fit into one frame. See ``DqliteConnectionConfiguration/maximumFrameSize``.
     ///
-    /// - Parameter database: The name of the database, or `nil` for the database of this connection.
+    /// - Parameters:
+    ///   - database: The name of the database, or `nil` for the database of this connection.
+    ///   - options: Overrides for this call.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     public func dump(
         _ database: String? = nil, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> [DqliteFile] {

@@ -61,6 +61,8 @@ public final class DqliteConnection: DqliteQueryable {
     ///   - configuration: The configuration of the connection.
     ///   - eventLoopGroup: The event loops, one of which runs the connection.
     ///   - logger: The logger. The connection logs at the levels trace and debug.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Throws: ``DqliteError``.
     public static func connect(
         to address: DqliteAddress, database: String,
@@ -177,7 +179,10 @@ public final class DqliteConnection: DqliteQueryable {
     /// With the protobuf encoding, the new session shares this connection's channel. With the dqlite encoding, it opens
     /// a new channel.
     ///
-    /// - Parameter database: The name of the database, or `nil` for the database of this connection.
+    /// - Parameters:
+    ///   - database: The name of the database, or `nil` for the database of this connection.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     public func openSession(
         database: String? = nil, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> DqliteConnection {
@@ -239,7 +244,7 @@ public final class DqliteConnection: DqliteQueryable {
 
     func query(
         _ query: DqliteQuery, options: DqliteCallOptions, in transaction: TransactionState?,
-        lease: LeaderConnection.Lease? = nil, deadline: NIODeadline? = nil, file: String, line: Int
+        lease: MemberConnection.Lease? = nil, deadline: NIODeadline? = nil, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
         do throws(DqliteError) {
             try self.checkOpen()
@@ -368,7 +373,7 @@ public final class DqliteConnection: DqliteQueryable {
         Requester(
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
             inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
-            database: self.namesDatabase ? self.database : "")
+            database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.servesLocalReads)
     }
 
     var isOpen: Bool { !self.isClosed.load(ordering: .acquiring) && self.link.isActive }

@@ -22,8 +22,9 @@ public struct DqliteConnectionConfiguration: Hashable, Sendable {
     /// How current the data of reads must be, or `nil` for the node's default. Only the protobuf encoding supports
     /// this setting, and ``DqliteCallOptions`` can override it for a single call.
     ///
-    /// With ``DqliteCallOptions/ReadConsistency/stale(maximumLag:)``, every node of the cluster opens databases and
-    /// runs reads. Otherwise, only the leader does.
+    /// With ``DqliteCallOptions/ReadConsistency/local(maximumLag:after:)`` and
+    /// ``DqliteCallOptions/ReadConsistency/stale(maximumLag:)``, every node of the cluster opens databases and runs
+    /// reads. Otherwise, only the leader does.
     public var readConsistency: DqliteCallOptions.ReadConsistency?
     /// The largest number of bytes of a result that the client buffers until the program reads them.
     public var resultWindow = 256 * 1024

@@ -3,7 +3,8 @@ import Synchronization
 
 /// A prepared statement, which can run repeatedly with different parameters.
 ///
-/// It belongs to its connection, and the node frees it when the connection closes. Call ``close()`` to free it earlier.
+/// It belongs to its connection, and the node frees it when the connection closes. Call ``close(file:line:)`` to
+/// free it earlier.
 public final class DqlitePreparedStatement: Sendable {
     /// The connection on which the statement was prepared.
     public let connection: DqliteConnection
@@ -33,6 +34,8 @@ public final class DqlitePreparedStatement: Sendable {
     /// - Parameters:
     ///   - values: The parameters, in order.
     ///   - options: Overrides for this call.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Throws: ``DqliteError``.
     public func query<each Parameter: DqliteEncodable>(
         _ values: repeat each Parameter, options: DqliteCallOptions = .defaults, file: String = #fileID,
@@ -70,6 +73,8 @@ public final class DqlitePreparedStatement: Sendable {
     /// - Parameters:
     ///   - values: The parameters, in order.
     ///   - options: Overrides for this call.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Throws: ``DqliteError``.
     @discardableResult
     public func execute<each Parameter: DqliteEncodable>(
@@ -143,6 +148,8 @@ extension DqliteConnection {
     /// - Parameters:
     ///   - sql: One statement, with `?` for each parameter.
     ///   - options: Overrides for this call.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Throws: ``DqliteError``.
     public func prepare(
         _ sql: String, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line

@@ -14,13 +14,22 @@ package protocol LinkTransport: Sendable {
 
     /// Runs a short read on the calling thread, or returns `nil` if it has to be submitted as a request.
     ///
-    /// - Parameter database: The name of the database, or an empty string for the one that session 0 has opened.
-    func read(_ query: DqliteQuery, in database: String) -> RowMemory?
+    /// - Parameters:
+    ///   - database: The name of the database, or an empty string for the one that session 0 has opened.
+    ///   - freshness: The conditions under which any node can run the read, or `nil` if only the leader can.
+    func read(_ query: DqliteQuery, in database: String, freshness: ReadFreshness?) -> RowMemory?
     func submit(_ request: OutgoingRequest, reply: Reply)
     func cancel(_ id: UInt64)
     func consumed(_ id: UInt64, bytes: Int)
     func sendHeartbeat()
     func close(_ error: DqliteError)
+}
+
+/// How current a node's data must be for a read.
+package struct ReadFreshness {
+    package var maximumLag: Duration
+    /// An entry that the node must have applied, or zero.
+    package var minimumIndex: UInt64
 }
 
 /// Carries requests over a channel. It runs the channel's handler on the event loop.
@@ -42,7 +51,7 @@ struct ChannelTransport: LinkTransport {
     var isActive: Bool { self.channel.isActive }
     var closeFuture: EventLoopFuture<Void> { self.channel.closeFuture }
 
-    func read(_: DqliteQuery, in _: String) -> RowMemory? { nil }
+    func read(_: DqliteQuery, in _: String, freshness _: ReadFreshness?) -> RowMemory? { nil }
     func submit(_ request: OutgoingRequest, reply: Reply) { self.onLoop { $0.submit(request, reply: reply) } }
     func cancel(_ id: UInt64) { self.onLoop { $0.cancel(id) } }
     func consumed(_ id: UInt64, bytes: Int) { self.onLoop { $0.consumed(id, bytes: bytes) } }

@@ -16,6 +16,8 @@ struct Requester: Sendable {
     var sendsHeartbeats = false
     /// The database of statements without a session, or an empty string for the one that session 0 has opened.
     var database = ""
+    /// Whether the node knows the fields for local reads.
+    var servesLocalReads = false
 
     /// Sends a request that has a single response.
     ///
@@ -67,7 +69,7 @@ struct Requester: Sendable {
         _ message: Message, revision: UInt8 = 0, options: DqliteCallOptions, deadline: NIODeadline? = nil,
         sql: String? = nil, onLate: (@Sendable (Message.Response) -> Void)? = nil
     ) throws(DqliteError) -> Pending<Message> {
-        let timeout = options.timeout ?? self.configuration.callTimeout
+        let timeout = options.awaitsChange ? nil : options.timeout ?? self.configuration.callTimeout
         var request = try self.makeRequest(message, revision: revision, timeout: timeout, options, deadline: deadline)
         request.sql = sql
         if let onLate {
@@ -191,7 +193,7 @@ struct Requester: Sendable {
     private func makeRequest<Message: RequestWithResponse>(
         _ message: Message, revision: UInt8, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
     ) throws(DqliteError) -> OutgoingRequest {
-        let limit = options.timeout ?? self.configuration.callTimeout
+        let limit = options.awaitsChange ? nil : options.timeout ?? self.configuration.callTimeout
         // A request that closes its session does not wait for the earlier ones.
         let closes = Message.kind == .closeSession
         var request = OutgoingRequest(
@@ -232,11 +234,19 @@ struct Requester: Sendable {
             request.wantsDeclaredTypes = options.includesDeclaredTypes
             options.write?.mark(&request)
             request.sendsHeartbeats = self.sendsHeartbeats && (self.inTransaction || options.beginsTransaction)
-            switch (consistency ?? self.configuration.readConsistency)?.base {
+            let consistency = consistency ?? self.configuration.readConsistency
+            if self.servesLocalReads, Message.needsDatabase {
+                request.minimumCommitIndex = max(options.minimumIndex, consistency?.tokenIndex ?? 0)
+                request.wantsCommitIndex = self.link.floor != nil
+                (request.holdsSnapshot, request.awaitsChange) = (options.holdsSnapshot, options.awaitsChange)
+            }
+            switch consistency?.base {
             case nil: break
             case .linearizable: request.readConsistency = .linearizable
             case .leader: request.readConsistency = .leader
-            case .stale(let maximumLag):
+            // An older node ignores the token, so it has to ask the leader.
+            case .local where !self.servesLocalReads: request.readConsistency = .stale
+            case .stale(let maximumLag), .local(let maximumLag, _):
                 request.readConsistency = .stale
                 // Round down, so that the data is never too old. Zero makes the node ask the leader each time.
                 request.maximumStalenessMilliseconds =

@@ -20,6 +20,8 @@ extension DqliteClient {
     ///   - migrations: The migrations, for example `Migrations.all`.
     ///   - timeout: The time limit for all migrations. Nodes also limit the duration of each transaction, by default to
     ///     10 minutes.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Throws: ``DqliteError``, with the code ``DqliteError/Code-swift.struct/invalidMigration`` if an applied
     ///   migration has changed or a foreign key is violated. Migrations before the failed one remain applied.
     public func migrate(
@@ -29,7 +31,8 @@ extension DqliteClient {
             var attempts = try self.begin(DqliteCallOptions(timeout: timeout))
             var plan = try MigrationPlan(migrations)
             // Usually, there is nothing to apply. Check this without acquiring the write lock.
-            if let history = try? await MigrationHistory(of: self, options: self.options(until: attempts.deadline)),
+            if let history = try? await MigrationHistory(
+                of: self.onLeader, options: self.options(until: attempts.deadline)),
                 try plan.next(after: history) == nil
             {
                 return

@@ -68,8 +68,9 @@ public struct DqliteCell: Sendable {
 
     /// Returns an error that says that this cell does not contain a value of `type`.
     ///
-    /// - Parameter code: The kind of the error. If the cell contains NULL, `typeMismatch` is replaced with
-    ///   `unexpectedNull`.
+    /// - Parameters:
+    ///   - code: The kind of the error. If the cell contains NULL, `typeMismatch` is replaced with `unexpectedNull`.
+    ///   - type: The type that the cell cannot be decoded as.
     public func mismatch<Value>(
         _ code: DqliteDecodingError.Code = .typeMismatch, as type: Value.Type
     ) -> DqliteDecodingError {

@@ -18,6 +18,8 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         case stream(RowSource)
         /// All rows are in memory.
         case local(RowMemory)
+        /// All rows have arrived.
+        case collected([DqliteRow])
     }
 
     /// The columns of the result.
@@ -34,12 +36,18 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         self.source = .local(result)
     }
 
+    init(columns: DqliteColumns, rows: [DqliteRow]) {
+        self.columns = columns
+        self.source = .collected(rows)
+    }
+
     /// Iterates over the rows.
     public struct AsyncIterator: AsyncIteratorProtocol {
         /// The rows, or `nil` if all of them are in memory.
         fileprivate var stream: RowIterator?
         /// The rows if all of them are in memory.
         fileprivate var local: RowMemory.Iterator?
+        fileprivate var collected: IndexingIterator<[DqliteRow]>?
 
         /// Returns the next row, or `nil` at the end.
         ///
@@ -62,6 +70,7 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         mutating func nextHere() throws(DqliteError) -> DqliteRow? {
             if let stream = self.stream { return try stream.nextHere() }
             if self.local != nil { return self.local?.next() }
+            if self.collected != nil { return self.collected?.next() }
             throw DqliteError(
                 .rowsAlreadyRead, message: "the rows of a result can be read only once; keep the array from collect()")
         }
@@ -98,6 +107,7 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         switch self.source {
         case .stream(let source): AsyncIterator(stream: source.makeIterator())
         case .local(let rows): AsyncIterator(local: rows.makeIterator())
+        case .collected(let rows): AsyncIterator(collected: rows.makeIterator())
         }
     }
 

@@ -28,7 +28,7 @@ struct RowOrigin: Sendable {
     var isReadOnly: Bool?
     var transaction: TransactionState?
     /// The lease of the connection, which is released at the end of the result.
-    var lease: LeaderConnection.Lease?
+    var lease: MemberConnection.Lease?
     /// Whether the request has no session, and therefore no transaction.
     var isStateless = false
     var file: String

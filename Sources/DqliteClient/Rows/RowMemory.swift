@@ -84,15 +84,15 @@ package struct RowMemory: @unchecked Sendable {
         private let memory: RowMemory
         /// The offset of the next row.
         private var offset = 0
+        private let rows: UnsafeRawBufferPointer
 
-        fileprivate init(memory: RowMemory) { self.memory = memory }
+        fileprivate init(memory: RowMemory) { (self.memory, self.rows) = (memory, memory.withBytes { $0 }) }
 
         @inline(__always)
         mutating func next() -> DqliteRow? {
             let start = self.offset
-            let size = self.memory.withBytes { start < $0.count ? CellRow(at: $0.baseAddress! + start).size : 0 }
-            guard size > 0 else { return nil }
-            self.offset += size
+            guard start < self.rows.count, let rows = self.rows.baseAddress else { return nil }
+            self.offset += CellRow(at: rows + start).size
             return DqliteRow(memory: self.memory, offset: start)
         }
     }

@@ -7,6 +7,8 @@ struct RowWalker {
     @usableFromInline let row: DqliteRow
     @usableFromInline let columnCount: Int
     private let encoding: WireEncoding?
+    /// The address of the row, unless it is in a received part. ``row`` keeps the memory alive.
+    private let written: UnsafeRawPointer?
     /// The offset of the next value in a received part.
     private var offset: Int
     @usableFromInline private(set) var column = 0
@@ -16,6 +18,7 @@ struct RowWalker {
         self.row = row
         self.columnCount = row.memory.columnCount
         self.encoding = row.memory.encoding
+        self.written = self.encoding == nil ? row.memory.writtenRows + row.offset : nil
         self.offset = row.offset
         // A row starts with the types of its values, with 4 bits each, padded to whole words.
         if self.encoding == .dqlite { self.offset += roundedUpToWord((self.columnCount + 1) / 2) }
@@ -44,7 +47,30 @@ struct RowWalker {
     mutating func decode<Value: DqliteDecodable>(
         _: Value.Type, file: String, line: Int
     ) throws(DqliteDecodingError) -> Value {
-        try Value.decode(from: self.next(file: file, line: line))
+        // The most frequent types need no cell, whose references take more time than the value.
+        if Value.self == String.self, let text = self.nextText() { return unsafeBitCast(text, to: Value.self) }
+        if Value.self == Int64.self || Value.self == Int.self && Int.bitWidth == 64, let integer = self.nextInteger() {
+            return unsafeBitCast(integer, to: Value.self)
+        }
+        return try Value.decode(from: self.next(file: file, line: line))
+    }
+
+    /// Returns the next value if it is an INTEGER from a node in the same process. Otherwise, does not advance.
+    @usableFromInline
+    mutating func nextInteger() -> Int64? {
+        guard let written, case .integer(let value) = CellRow(at: written).value(in: self.column) else { return nil }
+        self.column &+= 1
+        return value
+    }
+
+    /// Does the same for valid TEXT.
+    @usableFromInline
+    mutating func nextText() -> String? {
+        guard let written, case .text(let bytes) = CellRow(at: written).value(in: self.column),
+            let text = String(validatedUTF8: bytes)
+        else { return nil }
+        self.column &+= 1
+        return text
     }
 
     /// Returns the content of the next cell of a received part.

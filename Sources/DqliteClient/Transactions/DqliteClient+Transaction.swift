@@ -24,6 +24,8 @@ extension DqliteClient {
     ///   - mode: How the transaction begins.
     ///   - retry: When to run `body` again.
     ///   - options: Overrides for BEGIN and COMMIT. The timeout also limits the time for retries.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     ///   - body: The transaction's statements. It must not run BEGIN, COMMIT, or ROLLBACK.
     /// - Throws: The error that `body` throws, or ``DqliteError`` if the transaction cannot begin or be committed.
     public func withTransaction<Value>(
@@ -39,7 +41,7 @@ extension DqliteClient {
         var attempts: Attempts
         do throws(DqliteError) { attempts = try self.begin(options) } catch { throw error.at(file: file, line: line) }
         while true {
-            let session: LeaderConnection.Lease
+            let session: MemberConnection.Lease
             do throws(DqliteError) {
                 session = try await self.openSession(&attempts, for: mode == .deferred ? .session : .lockingSession)
             } catch {

@@ -7,6 +7,8 @@ extension DqliteTransaction {
     /// - Parameters:
     ///   - queries: The statements. Interpolated values become their parameters.
     ///   - options: Overrides for each statement.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Returns: The result of each statement.
     /// - Throws: The first ``DqliteError``.
     @discardableResult
@@ -34,6 +36,9 @@ extension DqliteTransaction {
     ///   - table: The name of the table.
     ///   - columns: The names of the columns, one for each value of a row.
     ///   - rows: The rows, as tuples.
+    ///   - options: Overrides for each statement.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     /// - Throws: ``DqliteError``.
     public func insert<each Value: DqliteEncodable>(
         into table: String, columns: [String], rows: some Collection<(repeat each Value)>,

@@ -40,6 +40,8 @@ public struct DqliteTransaction: DqliteQueryable {
     ///   - mode: Ignored, because the transaction has already begun.
     ///   - retry: Ignored, because only the whole transaction can run again.
     ///   - options: Overrides for the statements that begin and end the savepoint.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
     ///   - body: The statements of the nested transaction.
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     public func withTransaction<Value>(

@@ -167,6 +167,7 @@ extension Database {
             // finish later.
             if self.lane.isHalted || self.pager.uncutPages > 0 || isHolding { self.lane.wake() }
             for waiter in waiters { waiter.session.commitReached(waiter.ticket, .committed) }
+            self.notifyWatchers(of: batch, cut.part)
             self.applied(alarm: alarm)
             if cut.part.count > 1 { self.report(cut.part, of: batch) }
         case .failure(let failure):
@@ -252,6 +253,7 @@ extension Database {
                 code: UInt64(code.value), message: "entry \(index) cannot be applied to \(self.path): \(code.text)")
         }
         self.noteExistence()
+        self.notifyWatchers(of: pages, part)
         let idleLimit = self.parts.configuration.checkpointIdleLimit
         let (now, digest) = (self.parts.clock.now, self.pager.digest)
         self.applied(alarm: self.state.withLock { $0.applied(index, digest: digest, now: now, idleLimit: idleLimit) })

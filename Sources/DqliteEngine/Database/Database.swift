@@ -131,6 +131,7 @@ final class Database: AlarmTarget {
     let checkpointed: @Sendable () -> Void
     let lane: Lane
     let idleReaders = Mutex(IdleReaders())
+    let watchers = Mutex(ChangeWatchers())
     #if PlantedDefects
         let sharedWriter = Mutex(SharedWriter())
     #endif

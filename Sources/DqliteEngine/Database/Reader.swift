@@ -17,6 +17,8 @@ final class Reader: @unchecked Sendable {
     let connection: Connection
     /// The memory for the rows of an ``ImmediateRead``. The system provides its pages when they are first used.
     let rowMemory = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 8)
+    /// The memory for the numbers of the pages that a ``HeldSnapshot`` reads.
+    let readPages = UnsafeMutablePointer<UInt32>.allocate(capacity: ChangeWatchers.maximumPages)
 
     init(connection: Connection, statementCapacity: Int) {
         self.statements = StatementCache(capacity: statementCapacity)
@@ -24,7 +26,10 @@ final class Reader: @unchecked Sendable {
         self.connection = connection
     }
 
-    deinit { self.rowMemory.deallocate() }
+    deinit {
+        self.rowMemory.deallocate()
+        self.readPages.deallocate()
+    }
 }
 
 /// The read connections that no session uses.

@@ -12,35 +12,52 @@ enum Bytecode {
     /// On the committed view, each instruction has to be brief. On the overlay, the program must insert a single row,
     /// without a loop.
     static func isBrief(_ statement: Statement, on connection: Connection) -> Bool? {
+        let isInsert = connection.view == .overlay
+        let opcodes = isInsert ? self.opcodesOfInserts : self.opcodesOfReads
+        let functions = isInsert ? self.functionsOfInserts : self.functionsOfReads
+        var (count, start) = (0, 0)
+        return self.allInstructions(of: statement, on: connection) { opcode, handle in
+            count += 1
+            // SQLite checks the progress only when a program jumps back or returns a row, so limit the length of the
+            // program.
+            guard count <= self.maximumCount else { return false }
+            if opcode == "Init" { start = Int(sqlite3_column_int(handle, 3)) }
+            // A jump back is a loop, except in the last instructions. A program begins with those, and then jumps back
+            // to the first ones.
+            if isInsert, opcode == "Goto", count <= start, sqlite3_column_int(handle, 3) < count { return false }
+            if opcodes.contains(opcode) { return true }
+            guard self.calls.contains(opcode), let function = sqlite3_column_text(handle, 5) else { return false }
+            // The operand has the form "name(number of arguments)".
+            return functions.contains(String(String(cString: function).prefix { $0 != "(" }))
+        }
+    }
+
+    /// Returns `true` if the program opens a virtual table, and `nil` if the program cannot be read.
+    static func opensVirtualTable(_ statement: Statement, on connection: Connection) -> Bool? {
+        self.allInstructions(of: statement, on: connection) { opcode, _ in opcode != "VOpen" }.map { !$0 }
+    }
+
+    /// Returns whether all instructions satisfy a condition, or `nil` if the program cannot be read.
+    ///
+    /// - Parameter satisfy: Receives the opcode, and a statement whose row describes the instruction.
+    private static func allInstructions(
+        of statement: Statement, on connection: Connection, satisfy: (String, OpaquePointer) -> Bool
+    ) -> Bool? {
         connection.authorizer.isOff = true
         defer { connection.authorizer.isOff = false }
         var handle: OpaquePointer?
         let result = sqlite3_prepare_v2(connection.handle, "EXPLAIN \(statement.sql)", -1, &handle, nil)
         guard result == SQLITE_OK, let handle else { return nil }
         defer { sqlite3_finalize(handle) }
-        let isInsert = connection.view == .overlay
-        let opcodes = isInsert ? self.opcodesOfInserts : self.opcodesOfReads
-        let functions = isInsert ? self.functionsOfInserts : self.functionsOfReads
-        var (count, start) = (0, 0)
         while true {
             switch sqlite3_step(handle) {
             case SQLITE_ROW: break
             case SQLITE_DONE: return true
             default: return nil
             }
-            count += 1
-            // SQLite checks the progress only when a program jumps back or returns a row, so limit the length of the
-            // program.
-            guard count <= self.maximumCount, let name = sqlite3_column_text(handle, 1) else { return false }
-            let opcode = String(cString: name)
-            if opcode == "Init" { start = Int(sqlite3_column_int(handle, 3)) }
-            // A jump back is a loop, except in the last instructions. A program begins with those, and then jumps back
-            // to the first ones.
-            if isInsert, opcode == "Goto", count <= start, sqlite3_column_int(handle, 3) < count { return false }
-            if opcodes.contains(opcode) { continue }
-            guard self.calls.contains(opcode), let function = sqlite3_column_text(handle, 5) else { return false }
-            // The operand has the form "name(number of arguments)".
-            guard functions.contains(String(String(cString: function).prefix { $0 != "(" })) else { return false }
+            guard let name = sqlite3_column_text(handle, 1), satisfy(String(cString: name), handle) else {
+                return false
+            }
         }
     }
 

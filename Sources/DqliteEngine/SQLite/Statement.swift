@@ -63,6 +63,8 @@ final class Statement {
     private var examined: Int32 = -1
     private var examinations = 0
     private var hasRun = false
+    /// Whether the program opens a virtual table, and the number of recompilations when this was determined.
+    private var virtualTables: (areOpened: Bool, compilations: Int32)?
     /// The number of times that SQLite had recompiled the statement when the column types were last read.
     private var compilations: Int32 = -1
     /// The result of ``columns(_:)``, and the number of recompilations when it was created.
@@ -101,6 +103,16 @@ final class Statement {
         self.examinations += 1
         self.hasBriefInstructions = Bytecode.isBrief(self, on: connection) ?? false
         self.examined = self.recompilations
+    }
+
+    /// Returns `true` if the result can change although the pages that the last run has read do not. PRAGMAs read the
+    /// header of the database, and virtual tables have their own caches.
+    func readsMoreThanPages(on connection: Connection) -> Bool {
+        guard self.traits.isDisjoint(with: [.isPragma, .readsPragma]) else { return true }
+        if let known = self.virtualTables, known.compilations == self.recompilations { return known.areOpened }
+        guard let areOpened = Bytecode.opensVirtualTable(self, on: connection) else { return true }
+        self.virtualTables = (areOpened, self.recompilations)
+        return areOpened
     }
 
     /// The result of compiling SQL.

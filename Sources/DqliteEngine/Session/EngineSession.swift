@@ -81,11 +81,25 @@ public final class EngineSession: Sendable {
     package func run(
         _ kind: RequestKind, revision: UInt8, request: any RequestBytes, context: RequestContext, sink: any ResponseSink
     ) {
+        if context.awaitsChange { return self.awaitChange(sink) }
         self.run(timeout: context.timeout, sink) { () throws(EngineError) in
             try Execution(
                 kind, revision: revision, request: request, encoding: self.runner.encoding, context: context, sink: sink
             )
         }
+    }
+
+    /// Closes the held snapshot, and responds when a commit may have changed what was read from it.
+    private func awaitChange(_ sink: any ResponseSink) {
+        guard let pages = self.runner.snapshot.end(),
+            self.database.watchers.withLock({ $0.wait(self.number, for: pages, sink) })
+        else { return sink.changed() }
+        if self.isOver { self.endWait(because: .closing) }
+    }
+
+    private func endWait(because reason: StopReason) {
+        guard let sink = self.database.watchers.withLock({ $0.endWait(self.number) }) else { return }
+        self.clock.perform { sink.failure(EngineError(reason)) }
     }
 
     /// Returns the number of a new exactly-once session for this database, or `nil` if the node is not the leader.
@@ -126,7 +140,10 @@ public final class EngineSession: Sendable {
     /// Ends the running operation soon with SQLITE_INTERRUPT (9), even if it is waiting or paused. An operation that
     /// only waits for its commit continues. If no operation is running, this does nothing, and the next one is not
     /// affected. May be called from any thread.
-    public func interrupt() { self.act { $0.interrupt() } }
+    public func interrupt() {
+        self.act { $0.interrupt() }
+        self.endWait(because: .interrupted)
+    }
 
     /// Interrupts the running operation, rolls back, and closes the session. `completion` is called on a thread of the
     /// engine when this is done. After that, the sink is no longer called. May be called repeatedly.
@@ -139,6 +156,7 @@ public final class EngineSession: Sendable {
         }
         if isClosed { return self.clock.perform(completion) }
         self.act { $0.close(because: reason) }
+        self.endWait(because: reason)
     }
 
     /// See ``SessionStateMachine/isIdle``.
@@ -150,7 +168,7 @@ public final class EngineSession: Sendable {
 extension EngineSession: DatabaseSession {
     var cannotWait: Bool { self.state.withLock { $0.machine.cannotWait } }
     var idleSince: Instant? { self.state.withLock { $0.machine.idleSince } }
-    var snapshotStart: Instant? { self.state.withLock { $0.machine.snapshotStart } }
+    var snapshotStart: Instant? { self.runner.snapshot.start ?? self.state.withLock { $0.machine.snapshotStart } }
 
     func writeLockGranted(_ ticket: WriterQueue.Ticket) {
         self.act { $0.writeLockGranted(ticket, now: self.clock.now) }
@@ -166,6 +184,7 @@ extension EngineSession: DatabaseSession {
     }
 
     func abortTransaction(because reason: StopReason, includingAutocommit: Bool) {
+        if case .snapshotTooOld = reason { self.runner.snapshot.lose(because: reason) }
         self.act { $0.abortTransaction(because: reason, includingAutocommit: includingAutocommit) }
     }
 
@@ -174,6 +193,7 @@ extension EngineSession: DatabaseSession {
     func alarm(now: Instant) {
         self.state.withLock { if let alarm = $0.alarm, alarm <= now { $0.alarm = nil } }
         self.act { $0.alarm(now: now) }
+        self.runner.snapshot.alarm(now: now)
         if case .pool(let kind)? = self.state.withLock({ $0.machine.scheduledPlace }) {
             self.pool.makeSpace(for: self.owner, kind: kind)
         }

@@ -11,6 +11,12 @@ package struct RequestContext: Hashable, Sendable {
     package var isCurrent = false
     /// How old the data may be if any node can run the request, or `nil` if only the leader can.
     package var staleness: Duration?
+    /// The entry that this node must have applied, or zero.
+    package var minimumIndex = LogIndex.zero
+    /// Whether the request reads the snapshot that the session keeps.
+    package var holdsSnapshot = false
+    /// Whether the request runs nothing, and waits for a change of what the session has read from that snapshot.
+    package var awaitsChange = false
     /// Whether a result contains the declared types of its columns.
     package var wantsDeclaredTypes = false
     /// The ID of an exactly-once write, or `nil` for other requests.
@@ -31,6 +37,8 @@ package struct RequestContext: Hashable, Sendable {
         if header.readConsistency == .stale {
             self.staleness = .milliseconds(Int64(clamping: header.maximumStalenessMilliseconds))
         }
+        self.minimumIndex = LogIndex(header.minimumCommitIndex)
+        (self.holdsSnapshot, self.awaitsChange) = (header.holdsSnapshot, header.awaitsChange)
         self.wantsDeclaredTypes = header.wantsDeclaredTypes
         guard header.exactlyOnceSession != 0 else { return }
         self.write = WriteID(session: header.exactlyOnceSession, sequence: header.exactlyOnceSequence)

@@ -7,11 +7,13 @@ extension StatementRunner {
     func openConnection(_ view: Connection.View) throws(EngineError) -> Connection {
         switch view {
         case .committed:
-            if let reader = self.findReader() { return reader.connection }
-            let connection = try self.connect(.committed)
-            self.reader = Reader(
-                connection: connection, statementCapacity: 4 * min(self.configuration.statementCacheCapacity, 1 << 20))
-            return connection
+            let reader = try self.openReader()
+            if self.holdsSnapshot { try self.snapshot.open(on: reader) }
+            return reader.connection
+        case .overlay where self.holdsSnapshot:
+            throw EngineError(
+                code: FailureCode.readOnly,
+                message: "a live query can only read the database; this statement writes, or needs a session")
         case .overlay:
             if let overlay = self.overlay { return overlay.connection }
             let generation = try self.database.beginOverlay()
@@ -26,6 +28,15 @@ extension StatementRunner {
             self.database.overlayOpened(by: self.number, memory: 0)
             return connection
         }
+    }
+
+    private func openReader() throws(EngineError) -> Reader {
+        if let reader = self.findReader() { return reader }
+        let reader = Reader(
+            connection: try self.connect(.committed),
+            statementCapacity: 4 * min(self.configuration.statementCacheCapacity, 1 << 20))
+        self.reader = reader
+        return reader
     }
 
     private func connectOverlay() throws(EngineError) -> Connection {
@@ -44,7 +55,8 @@ extension StatementRunner {
     /// `nil` if there is none.
     func findReader() -> Reader? {
         if let reader = self.reader { return reader }
-        guard let reader = self.database.takeReader() else { return nil }
+        let held = self.holdsSnapshot ? self.snapshot.borrow() : nil
+        guard let reader = held ?? self.database.takeReader() else { return nil }
         reader.connection.progress.stopFlag = self.stopFlag
         reader.connection.authorizer.isStateless = self.isStateless
         reader.connection.authorizer.isReadOnly = self.mode == .readOnly
@@ -56,6 +68,7 @@ extension StatementRunner {
     func returnReader() {
         guard let reader = self.reader.take() else { return }
         self.stopFlag.attach(nil)
+        if self.holdsSnapshot, self.snapshot.takeBack(reader) { return }
         self.database.returnReader(reader)
     }
 

@@ -287,6 +287,7 @@ extension StatementRunner {
         if connection.view == .committed, self.configuration.runsShortReadsOnCaller, !statement.isLong {
             statement.examine(on: connection)
         }
+        if self.holdsSnapshot, statement.readsMoreThanPages(on: connection) { self.snapshot.noteUnrecordedRead() }
         // A session without the write lock has written nothing.
         if connection.isInAutocommit, self.holdsWriteLock, !traits.isDisjoint(with: [.writes, .mayCommit]) {
             self.noteCommit()

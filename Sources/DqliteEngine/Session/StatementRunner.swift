@@ -48,6 +48,8 @@ final class StatementRunner: @unchecked Sendable {
     let configuration: EngineConfiguration
     let stopFlag: StopFlag
     let resumes: ResumeCount
+    /// The snapshot for requests that hold one. Any thread may use it.
+    let snapshot: HeldSnapshot
 
     /// The borrowed connection on the committed view, while a request uses it.
     var reader: Reader?
@@ -82,7 +84,11 @@ final class StatementRunner: @unchecked Sendable {
         self.writeTimeout = configuration.writeTimeout
         self.stopFlag = stopFlag
         self.resumes = resumes
+        self.snapshot = HeldSnapshot(of: number, in: database)
     }
+
+    /// Whether the current operation reads ``snapshot``.
+    var holdsSnapshot: Bool { self.execution?.context.holdsSnapshot ?? false }
 
     /// Whether BEGIN or SAVEPOINT has opened a transaction.
     var isInTransaction: Bool { self.overlay?.connection.isInAutocommit == false }
@@ -437,6 +443,7 @@ final class StatementRunner: @unchecked Sendable {
         self.database.releaseWriteLock(self.number)
         self.holdsWriteLock = false
         // Do not return the reader for other sessions, because a statement may still be active on it.
+        self.snapshot.close()
         self.reader = nil
         self.dropOverlay()
     }

@@ -7,11 +7,12 @@ import NIOCore
 enum ResponseFraming: Sendable {
     /// The dqlite encoding, in the revision of the request.
     case dqlite(revision: UInt8)
-    /// The protobuf encoding. Responses omit the index if it is zero.
-    case protobuf(requestID: UInt64, appliedIndex: UInt64 = 0)
+    /// The protobuf encoding. Responses omit the applied index if it is zero, and contain a commit index if `newest` is
+    /// set.
+    case protobuf(requestID: UInt64, appliedIndex: UInt64 = 0, newest: NewestIndex? = nil)
 
     /// The ID of the request, or zero in the dqlite encoding, which has no IDs.
-    var requestID: UInt64 { if case .protobuf(let requestID, _) = self { requestID } else { 0 } }
+    var requestID: UInt64 { if case .protobuf(let requestID, _, _) = self { requestID } else { 0 } }
 
     /// Appends a response.
     ///
@@ -20,9 +21,9 @@ enum ResponseFraming: Sendable {
     func write(_ response: Response.Body, to buffer: inout ByteBuffer) -> Bool {
         switch self {
         case .dqlite(let revision): return buffer.writeDqliteResponse(response, revision: revision)
-        case .protobuf(let requestID, let appliedIndex):
+        case .protobuf(let requestID, let appliedIndex, let newest):
             var envelope = Response(requestID: requestID, body: response)
-            envelope.appliedIndex = appliedIndex
+            (envelope.appliedIndex, envelope.commitIndex) = (appliedIndex, newest?.value ?? 0)
             buffer.writeEnvelope(envelope)
             if case .failure = response { return false }
             return true
@@ -49,7 +50,8 @@ enum ResponseFraming: Sendable {
                 var writer = WordWriter(UnsafeMutableRawBufferPointer(rebasing: memory.prefix(FrameHeader.size)))
                 header.encode(into: &writer)
             }
-        case .protobuf(let id, let index): RowsEnvelope(requestID: id, appliedIndex: index).write(to: &rows)
+        case .protobuf(let id, let index, let newest):
+            RowsEnvelope(requestID: id, appliedIndex: index, newest: newest).write(to: &rows)
         }
     }
 
@@ -58,7 +60,8 @@ enum ResponseFraming: Sendable {
     func size(bodySize: Int) -> Int {
         switch self {
         case .dqlite: bodySize
-        case .protobuf(let id, let index): RowsEnvelope(requestID: id, appliedIndex: index).size(bodySize: bodySize)
+        case .protobuf(let id, let index, let newest):
+            RowsEnvelope(requestID: id, appliedIndex: index, newest: newest).size(bodySize: bodySize)
         }
     }
 
@@ -67,7 +70,8 @@ enum ResponseFraming: Sendable {
     func largestBody(in size: Int) -> Int {
         switch self {
         case .dqlite: size
-        case .protobuf(let id, let index): RowsEnvelope(requestID: id, appliedIndex: index).largestBody(in: size)
+        case .protobuf(let id, let index, let newest):
+            RowsEnvelope(requestID: id, appliedIndex: index, newest: newest).largestBody(in: size)
         }
     }
 }

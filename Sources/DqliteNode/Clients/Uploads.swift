@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteMembership
 import DqliteProtocol
 import DqliteThreads
 import Logging
@@ -77,7 +78,7 @@ final class Uploads: Sendable {
 
     private func cancel(_ piece: Upload, _ completion: @escaping Completion) {
         let (file, waits) = self.files.withLock { files -> (File?, Bool) in
-            guard let (file, offset, _) = files[piece.fileID], file.first.name.utf8.elementsEqual(piece.name.utf8)
+            guard let (file, offset, _) = files[piece.fileID], file.first.name.hasSameBytes(as: piece.name)
             else {
                 return (nil, false)
             }
@@ -101,7 +102,7 @@ final class Uploads: Sendable {
         let end = piece.offset + UInt64(piece.content.count)
         let file = self.files.withLock { files -> File? in
             guard let (file, offset, idleSince) = files[piece.fileID], offset == piece.offset, idleSince != nil,
-                file.first.name.utf8.elementsEqual(piece.name.utf8), file.first.size == piece.size
+                file.first.name.hasSameBytes(as: piece.name), file.first.size == piece.size
             else { return nil }
             files[piece.fileID] = (file, end, nil)
             return file
@@ -124,7 +125,7 @@ final class Uploads: Sendable {
     private func begin(_ piece: Upload) throws(EngineError) {
         try Engine.checkFileName(piece.name)
         guard let engine = self.engines.engine else { throw .isReceiving }
-        if !piece.replaces, try engine.databaseNames().contains(where: { $0.utf8.elementsEqual(piece.name.utf8) }) {
+        if !piece.replaces, try engine.databaseNames().contains(where: { $0.hasSameBytes(as: piece.name) }) {
             throw .exists(piece.name)
         }
         guard piece.size <= EngineConfiguration.largestTransaction else {

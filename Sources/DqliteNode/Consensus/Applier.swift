@@ -51,6 +51,7 @@ package final class Applier: Sendable {
     private let state = Mutex(State())
     private let condition = Condition()
     private let appliedIndex: Atomic<UInt64>
+    let newest: NewestIndex
     private let servingTerm = Atomic<UInt64>(0)
     /// Called when the node starts or stops serving clients.
     private let servingChanged: @Sendable (Bool) -> Void
@@ -60,10 +61,11 @@ package final class Applier: Sendable {
     private let progressed: @Sendable (LogIndex) -> Void
 
     package init(
-        applied: LogIndex, servingChanged: @escaping @Sendable (Bool) -> Void,
+        applied: LogIndex, newest: NewestIndex = NewestIndex(), servingChanged: @escaping @Sendable (Bool) -> Void,
         failed: @escaping @Sendable (String) -> Void, progressed: @escaping @Sendable (LogIndex) -> Void
     ) {
         self.appliedIndex = Atomic(applied.rawValue)
+        self.newest = newest
         self.servingChanged = servingChanged
         self.failed = failed
         self.progressed = progressed
@@ -172,6 +174,7 @@ package final class Applier: Sendable {
     }
 
     private func perform(_ item: Item, _ engine: Engine) {
+        if let entry = item.entry { self.newest.raise(to: entry.index) }
         switch item {
         case .own(let entry, let completion):
             completion(.success(entry.index))

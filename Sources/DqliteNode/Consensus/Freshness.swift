@@ -21,8 +21,26 @@ package final class Freshness: Sendable {
         var index: LogIndex?
     }
 
+    /// A read that must see an entry.
+    private struct Read {
+        var index: LogIndex
+        var started: MonotonicInstant
+        /// How old the data may be, or `nil` if that was already checked.
+        var bound: Duration?
+        var done: Done
+
+        func isReady(applied: LogIndex, freshSince: MonotonicInstant?) -> Bool {
+            // A read index that was requested later includes every entry that the client can know. The read therefore
+            // does not wait forever for an index from a forged token, or from another cluster.
+            if let freshSince, freshSince > self.started { return true }
+            guard applied >= self.index, let bound = self.bound else { return applied >= self.index }
+            return freshSince.map { self.started - $0 <= bound } ?? false
+        }
+    }
+
     private struct State {
         var freshSince: MonotonicInstant?
+        var reads: [Read] = []
         /// The pending requests, oldest first.
         var requests: [Request] = []
         var lastContext: UInt64
@@ -31,10 +49,18 @@ package final class Freshness: Sendable {
     /// The time after which a request without a response is sent again.
     private static let responseTimeout = Duration.milliseconds(300)
     static let maximumRequests = 256
+    static let maximumReads = 16_384
+    /// How long a read waits for an entry. Its client then asks another node.
+    static let readTimeout = Duration.seconds(1)
+    /// The longest time between two requests while there are reads. They make the leader announce each commit.
+    private static let refreshInterval = Duration.milliseconds(500)
 
     private let transport: any RaftTransport
     private let clock: @Sendable () -> MonotonicInstant
     private let state: Mutex<State>
+    /// A copy of `freshSince`, and the start of the newest request, in nanoseconds. Reads use them without the lock.
+    private let published = Atomic<Int64>(.min)
+    private let lastRequest = Atomic<Int64>(.min)
 
     /// - Parameter firstContext: The first request uses the next higher number as its context. The default is random,
     ///   so that a late response to a request from before a restart is ignored.
@@ -65,9 +91,12 @@ package final class Freshness: Sendable {
                 return .wait
             }
             guard let leader else { return .finish(.failure(.noFreshness)) }
-            guard state.requests.count < Self.maximumRequests else { return .finish(.failure(.tooManyRequests)) }
+            guard state.requests.count < Self.maximumRequests else {
+                return .finish(.failure(.tooManyReads(Self.maximumRequests)))
+            }
             state.lastContext += 1
             state.requests.append(Request(context: state.lastContext, started: now, sent: now, waiting: [done]))
+            self.lastRequest.store(now.nanoseconds, ordering: .relaxed)
             return .ask(leader, context: state.lastContext)
         }
         switch step {
@@ -75,6 +104,45 @@ package final class Freshness: Sendable {
         case .wait: break
         case .ask(let leader, let context): self.transport.send(.request(context: context), to: leader)
         }
+    }
+
+    /// Returns `true` if the data is known to be at most `bound` old. Asks the leader again before that ends, so that
+    /// frequent reads never wait.
+    package func isFresh(within bound: Duration, leader: @autoclosure () -> NodeID?) -> Bool {
+        let (now, since) = (self.clock().nanoseconds, self.published.load(ordering: .acquiring))
+        guard since != .min else { return false }
+        let age = Duration.nanoseconds(now - since)
+        guard age <= bound else { return false }
+        if age > Self.refreshInterval || age + age > bound {
+            self.refresh(after: min(Self.refreshInterval, bound / 4), leader: leader())
+        }
+        return true
+    }
+
+    /// Requests a read index, unless the last request is younger than `interval`.
+    private func refresh(after interval: Duration, leader: @autoclosure () -> NodeID?) {
+        let (now, last) = (self.clock().nanoseconds, self.lastRequest.load(ordering: .relaxed))
+        guard last == .min || .nanoseconds(now - last) >= interval,
+            self.lastRequest.compareExchange(expected: last, desired: now, ordering: .relaxed).exchanged
+        else { return }
+        self.confirm(within: .zero, leader: leader()) { _ in }
+    }
+
+    /// Waits until an entry is applied, and the data is at most `bound` old. Call ``applied(through:)`` afterwards.
+    ///
+    /// - Parameter bound: The maximum age, or `nil` on a leader, which asks no other node.
+    package func wait(for index: LogIndex, within bound: Duration?, leader: NodeID?, done: @escaping Done) {
+        guard bound == nil || leader != nil else { return done(.failure(.noFreshness)) }
+        let read = Read(index: index, started: self.clock(), bound: bound, done: done)
+        let isAdded = self.state.withLock { state in
+            guard state.reads.count < Self.maximumReads else { return false }
+            state.reads.append(read)
+            return true
+        }
+        guard isAdded else { return done(.failure(.tooManyReads(Self.maximumReads))) }
+        guard let bound else { return }
+        self.confirm(within: bound, leader: leader) { _ in }
+        self.refresh(after: .milliseconds(50), leader: leader)
     }
 
     /// The next step of a check.
@@ -100,13 +168,24 @@ package final class Freshness: Sendable {
     package func applied(through index: LogIndex) {
         let now = self.clock()
         let (ready, lost) = self.state.withLock { state -> ([Done], [Done]) in
-            guard !state.requests.isEmpty else { return ([], []) }
+            guard !state.requests.isEmpty || !state.reads.isEmpty else { return ([], []) }
             for request in state.requests {
                 guard let needed = request.index, needed <= index else { continue }
                 state.freshSince = max(state.freshSince ?? request.started, request.started)
             }
+            if let since = state.freshSince { self.published.store(since.nanoseconds, ordering: .releasing) }
             var ready: [Done] = []
             var lost: [Done] = []
+            state.reads.removeAll { [since = state.freshSince] read in
+                if read.isReady(applied: index, freshSince: since) {
+                    ready.append(read.done)
+                } else if now - read.started > Self.readTimeout {
+                    lost.append(read.done)
+                } else {
+                    return false
+                }
+                return true
+            }
             state.requests.removeAll { request in
                 // The read index of a request also confirms all requests that started earlier.
                 if let since = state.freshSince, request.started <= since {
@@ -129,6 +208,7 @@ package final class Freshness: Sendable {
     package func tick(applied index: LogIndex, leader: NodeID?) {
         self.applied(through: index)
         guard let leader else { return }
+        if self.state.withLock({ !$0.reads.isEmpty }) { self.refresh(after: .milliseconds(20), leader: leader) }
         let now = self.clock()
         let contexts = self.state.withLock { state -> [UInt64] in
             var contexts: [UInt64] = []
@@ -144,10 +224,8 @@ package final class Freshness: Sendable {
 }
 
 extension EngineError {
-    fileprivate static var tooManyRequests: EngineError {
-        .busy(
-            "too many reads wait for the leader to confirm the age of this node's data (limit: "
-                + "\(Freshness.maximumRequests)); try again")
+    fileprivate static func tooManyReads(_ limit: Int) -> EngineError {
+        .busy("too many reads wait for the leader to confirm the age of this node's data (limit: \(limit)); try again")
     }
 
     static var noFreshness: EngineError {

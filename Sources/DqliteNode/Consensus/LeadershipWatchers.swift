@@ -4,6 +4,8 @@ import DqliteRaft
 final class LeadershipWatchers: Sendable {
     let leadership = Watchers(DqliteNode.Leadership(leader: nil, term: 0, isServing: false), backlog: 1)
     let state = Watchers(DqliteNode.State.unavailable, backlog: 16)
+    /// This is here because it must outlast the repair of the node's data.
+    let newest = NewestIndex()
 
     func changed(_ view: ClusterView) {
         self.leadership.change { ($0.leader, $0.term) = (view.leader?.rawValue, view.term.rawValue) }

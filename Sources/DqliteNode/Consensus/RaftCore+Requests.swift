@@ -36,6 +36,14 @@ extension RaftCore {
         }
     }
 
+    mutating func read(for node: NodeID, now: MonotonicInstant, _ completion: @escaping @Sendable (LogIndex?) -> Void) {
+        self.raft.noteReaders(of: node)
+        let index = self.raft.commitIndex
+        // The readers wait until they have applied this index.
+        guard self.raft.holdsLease(at: now, applied: index) else { return self.read(completion) }
+        self.actions.done.append { completion(index) }
+    }
+
     mutating func begin(_ change: ConfigurationChange, _ done: @escaping Done) {
         guard self.change == nil || self.raft.role != .leader else {
             return self.actions.done.append { done(.failure(EngineError(RaftError.changeInProgress))) }

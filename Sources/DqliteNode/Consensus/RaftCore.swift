@@ -55,6 +55,8 @@ package struct RaftCore: Sendable {
         case diskIsFull
         /// Requests a read index. The closure receives `nil` if this node is not the leader.
         case read(@Sendable (LogIndex?) -> Void)
+        /// The same for the readers of a member, which may be this node. The lease saves the round of heartbeats.
+        case readers(of: NodeID, @Sendable (LogIndex?) -> Void)
         case change(ClusterChange, Done)
         /// Creates a cluster, if the node has no entries.
         case form(Configuration)
@@ -230,6 +232,7 @@ package struct RaftCore: Sendable {
             self.mayTruncate = true
         case .diskIsFull: self.truncateBecauseFull()
         case .read(let completion): self.read(completion)
+        case .readers(let node, let completion): self.read(for: node, now: now, completion)
         case .change(.member(let change), let done): self.begin(change, done)
         case .change(.transfer(let target), let done): self.beginTransfer(to: target, done)
         case .form(let configuration): self.raft.form(configuration)

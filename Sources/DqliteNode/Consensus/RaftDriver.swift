@@ -54,7 +54,7 @@ final class RaftDriver: Replicator {
     ///   - engines: The slot with the engine that applies committed entries.
     init(
         id: NodeID, settings: RaftCore.Settings, log: Log, start: Raft.Start, engines: EngineSlot,
-        transport: any RaftTransport, delegate: Delegate, logger: Logger
+        newest: NewestIndex = NewestIndex(), transport: any RaftTransport, delegate: Delegate, logger: Logger
     ) {
         self.id = id
         self.log = log
@@ -72,7 +72,7 @@ final class RaftDriver: Replicator {
             id: id, settings: settings.raft, start: start, reader: LogReader(log: log),
             randomness: SystemRandomNumberGenerator(), now: now)
         self.applier = Applier(
-            applied: raft.commitIndex, servingChanged: delegate.servingChanged, failed: delegate.failed
+            applied: raft.commitIndex, newest: newest, servingChanged: delegate.servingChanged, failed: delegate.failed
         ) { index in
             // Raft must know the applied index to deliver further entries, but an update for every 64th entry is
             // enough.
@@ -330,6 +330,33 @@ extension RaftDriver: Cluster {
     var view: ClusterView { self.published.withLock { $0 } }
 
     var appliedIndex: LogIndex { self.applier.applied }
+
+    var newestIndex: NewestIndex { self.applier.newest }
+
+    func isFresh(within bound: Duration, including minimum: LogIndex) -> Bool {
+        guard self.applier.applied >= minimum, !self.awaitsComparison.load(ordering: .relaxed) else { return false }
+        return self.holdsLease || self.freshness.isFresh(within: bound, leader: self.leaderToAsk)
+    }
+
+    func confirmFreshness(
+        within bound: Duration, including minimum: LogIndex,
+        completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
+    ) {
+        if self.isFresh(within: bound, including: minimum) { return completion(.success(())) }
+        if minimum == .zero { return self.confirmFreshness(within: bound, completion: completion) }
+        if self.awaitsComparison.load(ordering: .relaxed) { return completion(.failure(.noFreshness)) }
+        guard self.isServing else {
+            self.freshness.wait(for: minimum, within: bound, leader: self.leaderToAsk, done: completion)
+            return self.freshness.applied(through: self.applier.applied)
+        }
+        // A follower can apply an entry before the leader does.
+        self.append(
+            .readers(of: self.id) { [freshness, applier] index in
+                guard let index else { return completion(.failure(.notLeader)) }
+                freshness.wait(for: min(minimum, index), within: nil, leader: nil, done: completion)
+                freshness.applied(through: applier.applied)
+            })
+    }
 
     func confirmFreshness(within bound: Duration, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
         if self.awaitsComparison.load(ordering: .relaxed) { return completion(.failure(.noFreshness)) }

@@ -56,6 +56,9 @@ extension DqliteNode {
         try self.running().watchers.leadership.watch()
     }
 
+    /// A new stream of the leadership, even while the node replaces its data.
+    package var leadership: AsyncStream<Leadership> { self.watchers.leadership.watch() }
+
     /// The part that a node plays in its cluster at the moment.
     public enum State: Hashable, Sendable {
         /// The node has not started, has stopped, or is replacing its damaged data.

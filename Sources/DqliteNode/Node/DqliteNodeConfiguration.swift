@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteRaft
 public import NIOCore
 
@@ -252,7 +253,7 @@ public struct DqliteNodeConfiguration: Sendable {
         ///
         /// Until a cluster has version 3, the default is 64 MiB, and the maximum is 1 GiB.
         public var maximumTransactionSize: Int {
-            get { self.chosen.maximumTransactionSize ?? 16 << 30 }
+            get { self.chosen.maximumTransactionSize ?? EngineConfiguration.largestTransaction }
             set { self.chosen.maximumTransactionSize = newValue }
         }
         /// The limit for a transaction that has to fit into one entry of the log, in bytes.

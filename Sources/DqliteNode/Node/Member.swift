@@ -117,7 +117,8 @@ final class Member: Sendable {
                 id: self.id,
                 settings: RaftCore.Settings(
                     raft: configuration.raft, commitTimeout: configuration.consensus.commitTimeout),
-                log: log, start: start, engines: self.engines, transport: transport, delegate: delegate, logger: logger)
+                log: log, start: start, engines: self.engines, newest: watchers.newest, transport: transport,
+                delegate: delegate, logger: logger)
         } catch {
             log.close()
             throw error
@@ -170,6 +171,7 @@ final class Member: Sendable {
             engine.close()
             throw error
         }
+        self.watchers.newest.raise(to: applied)
         self.engines.engine = engine
         return engine
     }
@@ -206,7 +208,7 @@ extension Member: PeerReceiver {
             self.driver.append(.message(message, from: node))
         case .readIndex(.request(let context)):
             self.driver.append(
-                .read { [transport] index in transport.send(.result(context: context, index: index), to: node) })
+                .readers(of: node) { [transport] in transport.send(.result(context: context, index: $0), to: node) })
         case .readIndex(.result(let context, let index)):
             self.driver.freshness.received(index, for: context)
             self.driver.freshness.applied(through: self.driver.applier.applied)

@@ -68,6 +68,5 @@ extension DqliteNode {
     /// The address at which others reach the node, or `nil` if it is not running.
     package var runningAddress: DqliteAddress? { self.clients.withLock { $0 }.flatMap { DqliteAddress($0.address) } }
 
-    /// Whether the node is running, and is not a leader that serves clients.
-    package var isFollowing: Bool { self.clients.withLock { $0 }?.isLeader == false }
+    package var newestIndex: NewestIndex { self.watchers.newest }
 }

@@ -36,7 +36,7 @@ package final class ClientSession: Sendable {
     /// Returns the response to the OpenRequest in the protobuf encoding.
     func opened() -> DatabaseResponse {
         var response = DatabaseResponse()
-        response.sharesConnections = true
+        (response.sharesConnections, response.servesLocalReads) = (true, true)
         let configuration = self.caller.node.cluster.view.configuration
         guard configuration.version >= .receipts, let number = self.storage.beginWriteSession() else { return response }
         (response.exactlyOnceSession, response.clusterNumber) = (number, configuration.cluster?.number ?? 0)
@@ -58,15 +58,17 @@ package final class ClientSession: Sendable {
         // go-dqlite releases its statements even after the node has lost its leadership.
         if kind != .finalize || self.caller.encoding != .dqlite { try self.caller.admit(context) }
         guard !self.isOver else { throw .isReceiving }
-        if let bound = context.staleness {
-            let isFresh = self.confirmFreshness(within: bound, sink: sink) { [storage] in
+        if self.mayHaveToWait(context) {
+            let isFresh = self.confirmFreshness(for: context, sink: sink) { [storage] in
                 storage.run(kind, revision: revision, request: RequestBody(buffer: body), context: context, sink: sink)
             }
             guard isFresh else { return false }
         } else {
             self.check.withLock { $0.number += 1 }
         }
-        let isPlain = !context.requiresTransaction && context.write == nil && !context.wantsDeclaredTypes
+        let isPlain =
+            !context.requiresTransaction && context.write == nil && !context.wantsDeclaredTypes
+            && !context.holdsSnapshot
         if isPlain, immediately(self.storage) { return true }
         // The engine checks that this node is still the leader after it has opened a read's snapshot (rule 28).
         self.storage.run(kind, revision: revision, request: RequestBody(buffer: body), context: context, sink: sink)
@@ -74,23 +76,37 @@ package final class ClientSession: Sendable {
     }
 
     /// Runs a short read on the calling thread, independently of the session's requests. Returns `nil` if it has to run
-    /// as a request, which is always the case unless the node holds the leader's lease.
-    package func read<Read: ImmediateRead>(_ read: Read) -> Read.Rows? {
+    /// as a request, for example because the node does not know that its data is recent enough.
+    ///
+    /// - Parameters:
+    ///   - staleness: How old the data may be, or `nil` if the node must hold the leader's lease.
+    ///   - minimumIndex: An entry that the read must see.
+    package func read<Read: ImmediateRead>(_ read: Read, staleness: Duration?, minimumIndex: UInt64) -> Read.Rows? {
         let start = NIODeadline.now()
-        guard let rows = self.storage.run(read, isCurrent: false) else { return nil }
+        if let staleness, !self.caller.node.cluster.isFresh(within: staleness, including: LogIndex(minimumIndex)) {
+            return nil
+        }
+        guard let rows = self.storage.run(read, isCurrent: staleness != nil) else { return nil }
         self.caller.finished(.querySQL, since: start, failed: false)
         return rows
     }
 
+    /// Returns `true` if the node has to check that its data is recent enough, before the engine gets a request.
+    private func mayHaveToWait(_ context: RequestContext) -> Bool {
+        guard context.staleness == nil else { return !context.awaitsChange }
+        return context.minimumIndex != .zero && context.minimumIndex > self.caller.node.cluster.appliedIndex
+    }
+
     /// Returns `true` if the node's data is recent enough. Otherwise, calls `start` when it is, or fails the request.
     private func confirmFreshness(
-        within bound: Duration, sink: any ResponseSink, start: @escaping @Sendable () -> Void
+        for context: RequestContext, sink: any ResponseSink, start: @escaping @Sendable () -> Void
     ) -> Bool {
         let number = self.check.withLock { check in
             check = Check(number: check.number + 1, sink: sink, isAsking: true)
             return check.number
         }
-        self.caller.node.cluster.confirmFreshness(within: bound) { result in
+        let cluster = self.caller.node.cluster
+        cluster.confirmFreshness(within: context.staleness ?? .zero, including: context.minimumIndex) { result in
             let isPrompt = self.check.withLock { check in
                 guard check.number == number, check.isAsking, case .success = result else { return false }
                 check.isConfirmed = true

@@ -68,8 +68,12 @@ package struct RequestEnvelope: Sendable {
         if ![.default, .linearizable, .leader, .stale].contains(self.header.readConsistency) {
             return "unrecognized read consistency \(self.header.readConsistency.rawValue)"
         }
-        if self.header.minimumCommitIndex != 0 {
-            return "this node does not support commit indexes yet: minimum_commit_index must be zero"
+        if self.header.holdsSnapshot || self.header.awaitsChange,
+            self.sessionID == 0 || self.header.readConsistency != .stale || self.header.exactlyOnceSession != 0
+                || self.kind != (self.header.awaitsChange ? .execSQL : .querySQL)
+        {
+            return
+                "holds_snapshot is for QuerySQL, awaits_change is for ExecSQL, and both need a session and a stale read"
         }
         let (session, sequence) = (self.header.exactlyOnceSession, self.header.exactlyOnceSequence)
         if session != 0 || sequence != 0 || self.header.resolveAfter != 0,

@@ -33,6 +33,9 @@ package struct RequestScheduler {
             RequestContext(self.envelope.header, timeout: self.deadline.map { max(Duration($0 - now), .zero) })
         }
 
+        /// The time from which the metrics count the request. A wait for a change is no latency.
+        package var start: NIODeadline { self.envelope.header.awaitsChange ? .now() : self.arrival }
+
         /// Returns the error of a request that is withdrawn while it waits.
         package func withdrawn(_ reason: EngineError) -> EngineError {
             var error = reason

@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteTransport
 import Logging
 
@@ -174,7 +175,8 @@ extension Setting {
             property: "storage.transactionIdleLimit",
             help: "The time without a request after which an open transaction is rolled back."),
         Setting(
-            "maximum-transaction-size", .size.from(64 << 10, to: 16 << 30), \.node.storage.maximumTransactionSize,
+            "maximum-transaction-size", .size.from(64 << 10, to: EngineConfiguration.largestTransaction),
+            \.node.storage.maximumTransactionSize,
             property: "storage.maximumTransactionSize",
             help: "The largest amount of data that a transaction may change."),
         .memoryLimit,

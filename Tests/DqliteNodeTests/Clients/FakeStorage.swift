@@ -199,6 +199,7 @@ final class FakeCluster: Cluster {
 
     private var isMember: Bool { self.id == 1 || self.id == DqliteNodeConfiguration.bootstrapID }
 
+    let newestIndex = NewestIndex()
     var appliedIndex: LogIndex { .zero }
     var isServing: Bool { self.serves && self.isMember }
 
@@ -226,4 +227,11 @@ final class FakeCluster: Cluster {
     func confirmFreshness(
         within bound: Duration, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
     ) { completion(self.isServing ? .success(()) : .failure(.noFreshness)) }
+
+    func confirmFreshness(
+        within bound: Duration, including minimum: LogIndex,
+        completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
+    ) { self.confirmFreshness(within: bound, completion: completion) }
+
+    func isFresh(within bound: Duration, including minimum: LogIndex) -> Bool { self.isServing }
 }

@@ -107,20 +107,22 @@ struct LocalTransportTests {
         let client = DqliteClient(
             configuration: .init(seeds: [address], database: "test"), logger: Logger(label: "test")
         ) { LocalTransport(caller: Caller(node: .forTests(storage: storage), eventLoop: $2), limits: $1) }
-        let reader = LocalReader(client: client)
+        client.setMembers(own: address, others: [])
+        let running = Task { await client.readers.run() }
+        let options = DqliteCallOptions(timeout: .milliseconds(1), readConsistency: .local)
         for _ in 0..<100 {
             await withTaskGroup { group in
                 for _ in 0..<4 {
                     group.addTask {
-                        let rows = try? await reader.query(
-                            "SELECT 1", in: "test", at: address, options: .defaults, file: #fileID, line: #line)
+                        let rows = try? await client.query("SELECT 1", options: options)
                         #expect(rows == nil, "the node ends all sessions")
                     }
                 }
             }
             #expect(storage.sessions.count { !$0.isClosed } <= 1)
-            await reader.close()
-            #expect(storage.sessions.allSatisfy { $0.isClosed })
         }
+        running.cancel()
+        await running.value
+        #expect(!storage.sessions.isEmpty && storage.sessions.allSatisfy { $0.isClosed })
     }
 }

@@ -217,8 +217,12 @@ struct RequestSchedulerTests {
     @Test func rejectsUnsupportedRequests() throws {
         var machine = Machine(limits: .init())
         let statement = Request.Body.querySQL(QuerySQLRequest())
+        var snapshotWithoutSession = Request(requestID: 1, readConsistency: .stale, body: statement)
+        snapshotWithoutSession.holdsSnapshot = true
+        var waitInQuery = Request(requestID: 1, sessionID: 1, readConsistency: .stale, body: statement)
+        waitInQuery.awaitsChange = true
         let refused = [
-            Request(requestID: 1, minimumCommitIndex: 1, body: statement),
+            snapshotWithoutSession, waitInQuery,
             Request(requestID: 1, exactlyOnceSession: 1, body: statement),
             Request(requestID: 1, exactlyOnceSequence: 1, body: statement),
             Request(requestID: 1, exactlyOnceSession: 1, exactlyOnceSequence: 1, body: .leader(LeaderRequest())),

@@ -65,6 +65,56 @@ import Testing
         #expect(self.results.all == [true])
     }
 
+    /// Makes the data fresh as of now, with the entries up to 7.
+    private func synchronize() throws {
+        self.freshness.confirm(within: .zero, leader: Self.leader) { _ in }
+        self.freshness.received(LogIndex(7), for: try #require(self.contexts.last))
+        self.freshness.applied(through: LogIndex(7))
+    }
+
+    private func wait(for index: UInt64) {
+        self.freshness.wait(for: LogIndex(index), within: .seconds(60), leader: Self.leader) { [results] in
+            results.add($0)
+        }
+    }
+
+    @Test func frequentReadsAskBeforeTheBoundEnds() throws {
+        #expect(!self.freshness.isFresh(within: .seconds(1), leader: Self.leader))
+        try self.synchronize()
+        for _ in 0..<70 {
+            self.time.pass(10)
+            #expect(self.freshness.isFresh(within: .seconds(1), leader: Self.leader))
+        }
+        #expect(self.contexts.count == 2)
+        self.time.pass(301)
+        #expect(!self.freshness.isFresh(within: .seconds(1), leader: Self.leader))
+    }
+
+    @Test func readWaitsForItsEntryButNotForever() throws {
+        try self.synchronize()
+        self.wait(for: 9)
+        self.wait(for: 10)
+        self.freshness.applied(through: LogIndex(8))
+        #expect(self.results.all == [])
+        self.freshness.applied(through: LogIndex(9))
+        #expect(self.results.all == [true])
+        self.time.pass(1001)
+        self.freshness.tick(applied: LogIndex(9), leader: Self.leader)
+        #expect(self.results.all == [true, false])
+    }
+
+    @Test func laterReadIndexReplacesEntryThatDoesNotExist() throws {
+        try self.synchronize()
+        self.wait(for: .max)
+        self.time.pass(50)
+        self.freshness.tick(applied: LogIndex(7), leader: Self.leader)
+        self.freshness.received(LogIndex(8), for: try #require(self.contexts.last))
+        self.freshness.applied(through: LogIndex(7))
+        #expect(self.results.all == [])
+        self.freshness.applied(through: LogIndex(8))
+        #expect(self.results.all == [true])
+    }
+
     @Test func boundStartsAtRequest() throws {
         self.ask()
         let context = try #require(self.contexts.first)

@@ -749,6 +749,8 @@ public nonisolated struct Dqlite_DatabaseResponse: Sendable {
 
   public var sharesConnections: Bool = false
 
+  public var servesLocalReads: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -2345,7 +2347,7 @@ nonisolated extension Dqlite_DatabaseDigest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".DatabaseResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}exactly_once_session\0\u{3}cluster_number\0\u{3}heartbeat_interval_ms\0\u{3}shares_connections\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}exactly_once_session\0\u{3}cluster_number\0\u{3}heartbeat_interval_ms\0\u{3}shares_connections\0\u{3}serves_local_reads\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2358,6 +2360,7 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.clusterNumber) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.heartbeatIntervalMs) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.sharesConnections) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.servesLocalReads) }()
       default: break
       }
     }
@@ -2379,6 +2382,9 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
     if self.sharesConnections != false {
       try visitor.visitSingularBoolField(value: self.sharesConnections, fieldNumber: 5)
     }
+    if self.servesLocalReads != false {
+      try visitor.visitSingularBoolField(value: self.servesLocalReads, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2388,6 +2394,7 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
     if lhs.clusterNumber != rhs.clusterNumber {return false}
     if lhs.heartbeatIntervalMs != rhs.heartbeatIntervalMs {return false}
     if lhs.sharesConnections != rhs.sharesConnections {return false}
+    if lhs.servesLocalReads != rhs.servesLocalReads {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -142,6 +142,21 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._wantsDeclaredTypes = newValue}
   }
 
+  public var wantsCommitIndex: Bool {
+    get {_storage._wantsCommitIndex}
+    set {_uniqueStorage()._wantsCommitIndex = newValue}
+  }
+
+  public var holdsSnapshot: Bool {
+    get {_storage._holdsSnapshot}
+    set {_uniqueStorage()._holdsSnapshot = newValue}
+  }
+
+  public var awaitsChange: Bool {
+    get {_storage._awaitsChange}
+    set {_uniqueStorage()._awaitsChange = newValue}
+  }
+
   public var body: OneOf_Body? {
     get {return _storage._body}
     set {_uniqueStorage()._body = newValue}
@@ -651,7 +666,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{4}|\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{4}|\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{c}U\u{4}\u{17}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -669,6 +684,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _exactlyOnceAcknowledged: UInt64 = 0
     var _sendsHeartbeats: Bool = false
     var _wantsDeclaredTypes: Bool = false
+    var _wantsCommitIndex: Bool = false
+    var _holdsSnapshot: Bool = false
+    var _awaitsChange: Bool = false
     var _body: Dqlite_Request.OneOf_Body?
 
       // This property is used as the initial default value for new instances of the type.
@@ -695,6 +713,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _exactlyOnceAcknowledged = source._exactlyOnceAcknowledged
       _sendsHeartbeats = source._sendsHeartbeats
       _wantsDeclaredTypes = source._wantsDeclaredTypes
+      _wantsCommitIndex = source._wantsCommitIndex
+      _holdsSnapshot = source._holdsSnapshot
+      _awaitsChange = source._awaitsChange
       _body = source._body
     }
   }
@@ -1054,6 +1075,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         }()
         case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
         case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
+        case 1002: try { try decoder.decodeSingularBoolField(value: &_storage._wantsCommitIndex) }()
+        case 1003: try { try decoder.decodeSingularBoolField(value: &_storage._holdsSnapshot) }()
+        case 1004: try { try decoder.decodeSingularBoolField(value: &_storage._awaitsChange) }()
         default: break
         }
       }
@@ -1216,6 +1240,15 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if _storage._wantsDeclaredTypes != false {
         try visitor.visitSingularBoolField(value: _storage._wantsDeclaredTypes, fieldNumber: 1001)
       }
+      if _storage._wantsCommitIndex != false {
+        try visitor.visitSingularBoolField(value: _storage._wantsCommitIndex, fieldNumber: 1002)
+      }
+      if _storage._holdsSnapshot != false {
+        try visitor.visitSingularBoolField(value: _storage._holdsSnapshot, fieldNumber: 1003)
+      }
+      if _storage._awaitsChange != false {
+        try visitor.visitSingularBoolField(value: _storage._awaitsChange, fieldNumber: 1004)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1240,6 +1273,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._exactlyOnceAcknowledged != rhs_storage._exactlyOnceAcknowledged {return false}
         if _storage._sendsHeartbeats != rhs_storage._sendsHeartbeats {return false}
         if _storage._wantsDeclaredTypes != rhs_storage._wantsDeclaredTypes {return false}
+        if _storage._wantsCommitIndex != rhs_storage._wantsCommitIndex {return false}
+        if _storage._holdsSnapshot != rhs_storage._holdsSnapshot {return false}
+        if _storage._awaitsChange != rhs_storage._awaitsChange {return false}
         if _storage._body != rhs_storage._body {return false}
         return true
       }

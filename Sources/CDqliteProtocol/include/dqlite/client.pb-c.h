@@ -1011,10 +1011,15 @@ struct  Dqlite__DatabaseResponse
    * Whether the node knows the field `database` of Request.
    */
   protobuf_c_boolean shares_connections;
+  /*
+   * Whether the node knows the fields `minimum_commit_index`, `wants_commit_index`, `holds_snapshot`, and
+   * `awaits_change` of Request.
+   */
+  protobuf_c_boolean serves_local_reads;
 };
 #define DQLITE__DATABASE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__database_response__descriptor) \
-    , 0, 0, 0, 0, 0 }
+    , 0, 0, 0, 0, 0, 0 }
 
 
 /*

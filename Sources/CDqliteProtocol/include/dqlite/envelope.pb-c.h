@@ -123,8 +123,9 @@ struct  Dqlite__Request
    */
   uint64_t maximum_staleness_ms;
   /*
-   * Reserved for reading your own writes on another node: the read waits until the node has applied this commit index.
-   * Nodes do not support this field yet, so it must be zero.
+   * A `commit_index` from any node, or zero. The statement waits until this node has applied that entry, and fails with
+   * "not leader" after a second. An index that no node has sent only makes it wait for all committed entries. This
+   * field requires `serves_local_reads`.
    */
   uint64_t minimum_commit_index;
   /*
@@ -162,6 +163,20 @@ struct  Dqlite__Request
    * Asks for `declared_types` in the result of a query.
    */
   protobuf_c_boolean wants_declared_types;
+  /*
+   * Asks for `commit_index` in the responses to a statement.
+   */
+  protobuf_c_boolean wants_commit_index;
+  /*
+   * The query reads the session's snapshot, and opens one if the session has none. It needs a session,
+   * READ_CONSISTENCY_STALE, and `serves_local_reads`.
+   */
+  protobuf_c_boolean holds_snapshot;
+  /*
+   * For ExecSQLRequest, under the same conditions: the node runs nothing, closes the session's snapshot, and responds
+   * when a commit may have changed what the queries have read from it.
+   */
+  protobuf_c_boolean awaits_change;
   Dqlite__Request__BodyCase body_case;
   union {
     /*
@@ -205,7 +220,7 @@ struct  Dqlite__Request
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*
@@ -308,7 +323,8 @@ struct  Dqlite__Response
    */
   uint64_t request_id;
   /*
-   * Reserved: the commit index of the write, or the commit index that the read saw. Nodes do not set this field yet.
+   * If the request has set `wants_commit_index`: the index of a committed entry that is at least as new as everything
+   * that the statement has committed or read.
    */
   uint64_t commit_index;
   /*

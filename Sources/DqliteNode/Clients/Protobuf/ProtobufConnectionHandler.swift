@@ -118,10 +118,9 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let event = event as? ShutdownEvent {
             for job in self.machine.drain() { self.write(EngineError.isShuttingDown.response, to: job) }
-            if event == .interrupt {
-                for slot in self.machine.runningSlots {
-                    self.sessions?[slot]?.interrupt(reason: .interrupted("the node is shutting down"))
-                }
+            for slot in self.machine.runningSlots
+            where event == .interrupt || self.machine.job(in: slot)?.envelope.header.awaitsChange == true {
+                self.sessions?[slot]?.interrupt(reason: .interrupted("the node is shutting down"))
             }
             self.flushIfNeeded()
             self.closeIfDrained()
@@ -216,12 +215,12 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             let sink = try self.sessions?.sink(for: job.envelope, in: slot) { self.makeSink($0, $1, context.channel) }
             guard let sink else { return }
             let applied = job.envelope.header.exactlyOnceSession == 0 ? 0 : self.node.cluster.appliedIndex.rawValue
-            sink.begin(.protobuf(requestID: job.id, appliedIndex: applied), window: job.window)
+            let newest = job.envelope.header.wantsCommitIndex ? self.node.cluster.newestIndex : nil
+            let framing = ResponseFraming.protobuf(requestID: job.id, appliedIndex: applied, newest: newest)
+            sink.begin(framing, window: job.window)
             let (body, settings) = (job.envelope.body, job.context(at: context.eventLoop.now))
             let isDone = try sink.session.run(kind, body: body, context: settings, sink: sink) {
-                $0.run(
-                    kind, body, .protobuf(requestID: job.id), window: job.window, isCurrent: settings.isCurrent,
-                    response: &self.response)
+                $0.run(kind, body, framing, window: job.window, isCurrent: settings.isCurrent, response: &self.response)
             }
             guard isDone else { return }
             context.write(NIOAny(self.response), promise: nil)
@@ -352,7 +351,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
 
     /// Ends the running request of a slot after its last response was written but not flushed.
     private func finished(_ job: Machine.Job, in slot: Machine.Slot, isFailure: Bool) {
-        self.node.metrics.requestFinished(job.envelope.kind, since: job.arrival, failed: isFailure)
+        self.node.metrics.requestFinished(job.envelope.kind, since: job.start, failed: isFailure)
         self.needsFlush = true
         self.startNext(in: slot)
     }
@@ -377,7 +376,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
 
     private func write(_ response: Response.Body, to job: Machine.Job) {
         let isFailure = if case .failure = response { true } else { false }
-        self.node.metrics.requestFinished(job.envelope.kind, since: job.arrival, failed: isFailure)
+        self.node.metrics.requestFinished(job.envelope.kind, since: job.start, failed: isFailure)
         self.write(response, requestID: job.id)
     }
 

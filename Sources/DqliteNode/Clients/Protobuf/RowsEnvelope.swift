@@ -8,14 +8,21 @@ struct RowsEnvelope {
     let requestID: UInt64
     /// The `applied_index` of the envelope, or zero to omit it.
     var appliedIndex: UInt64 = 0
+    /// The source of the `commit_index`, or `nil` to omit it.
+    var newest: NewestIndex?
+
+    /// The size of the varint with the commit index. It is padded, because the size of the envelope must be known
+    /// before the rows are read, and the index is known only afterwards.
+    private static let commitIndexSize = 9
 
     /// The number of bytes to keep free in front of a body: 5 for each of the two lengths, 11 each for the request ID
-    /// and the index, 2 for the key of the body, and 6 spare bytes.
-    static let headroom = 40
+    /// and the applied index, 10 for the commit index, 2 for the key of the body, and 4 spare bytes.
+    static let headroom = 48
 
     private func innerSize(bodySize: Int) -> Int {
         varintSize(UInt64(Response.ProtobufKey.requestID)) + varintSize(self.requestID)
             + (self.appliedIndex == 0 ? 0 : 1 + varintSize(self.appliedIndex))
+            + (self.newest == nil ? 0 : 1 + Self.commitIndexSize)
             + varintSize(UInt64(Response.ProtobufKey.rows)) + lengthDelimitedSize(bodySize)
     }
 
@@ -40,6 +47,11 @@ struct RowsEnvelope {
             var writer = ProtobufWriter(UnsafeMutableRawBufferPointer(rebasing: memory[start..<Self.headroom]))
             writer.varint(UInt64(inner))
             writer.varint(self.requestID, key: Response.ProtobufKey.requestID)
+            if let index = self.newest?.value {
+                // Write a number that needs all bytes, and then remove its highest bit.
+                writer.varint(index | 1 << 62, key: Response.ProtobufKey.commitIndex)
+                memory[start + writer.count - 1] &= 0x3f
+            }
             if self.appliedIndex != 0 { writer.varint(self.appliedIndex, key: Response.ProtobufKey.appliedIndex) }
             writer.varint(UInt64(bodySize), key: Response.ProtobufKey.rows)
         }

@@ -15,6 +15,9 @@ public struct DatabaseResponse: Hashable, Sendable {
     public var heartbeatIntervalMilliseconds: UInt64 = 0
     /// Whether the node knows the field `database` of Request.
     public var sharesConnections: Bool = false
+    /// Whether the node knows the fields `minimum_commit_index`, `wants_commit_index`, `holds_snapshot`, and
+    /// `awaits_change` of Request.
+    public var servesLocalReads: Bool = false
 
     @inlinable
     public init(databaseID: UInt32 = 0) {
@@ -46,6 +49,9 @@ extension DatabaseResponse: DqliteMessage {
         if self.sharesConnections {
             throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.sharesConnections")
         }
+        if self.servesLocalReads {
+            throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.servesLocalReads")
+        }
         return 8
     }
 
@@ -63,6 +69,7 @@ extension DatabaseResponse: DqliteMessage {
         self.clusterNumber = 0
         self.heartbeatIntervalMilliseconds = 0
         self.sharesConnections = false
+        self.servesLocalReads = false
     }
 
     @inlinable
@@ -72,6 +79,7 @@ extension DatabaseResponse: DqliteMessage {
         message.clusterNumber = 0
         message.heartbeatIntervalMilliseconds = 0
         message.sharesConnections = false
+        message.servesLocalReads = false
         return message
     }
 }
@@ -87,6 +95,7 @@ extension DatabaseResponse: ProtobufMessage {
         if self.clusterNumber != 0 { size &+= 1 &+ varintSize(self.clusterNumber) }
         if self.heartbeatIntervalMilliseconds != 0 { size &+= 1 &+ varintSize(self.heartbeatIntervalMilliseconds) }
         if self.sharesConnections { size &+= 2 }
+        if self.servesLocalReads { size &+= 2 }
         return size
     }
 
@@ -99,6 +108,7 @@ extension DatabaseResponse: ProtobufMessage {
             writer.varint(self.heartbeatIntervalMilliseconds, key: ProtobufKey.heartbeatIntervalMilliseconds)
         }
         if self.sharesConnections { writer.varint(1, key: ProtobufKey.sharesConnections) }
+        if self.servesLocalReads { writer.varint(1, key: ProtobufKey.servesLocalReads) }
     }
 
     @inlinable
@@ -111,6 +121,7 @@ extension DatabaseResponse: ProtobufMessage {
             case ProtobufKey.clusterNumber: self.clusterNumber = try reader.varint()
             case ProtobufKey.heartbeatIntervalMilliseconds: self.heartbeatIntervalMilliseconds = try reader.varint()
             case ProtobufKey.sharesConnections: self.sharesConnections = try reader.varint() != 0
+            case ProtobufKey.servesLocalReads: self.servesLocalReads = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -125,5 +136,6 @@ extension DatabaseResponse {
         @inlinable public static var clusterNumber: UInt32 { 24 }
         @inlinable public static var heartbeatIntervalMilliseconds: UInt32 { 32 }
         @inlinable public static var sharesConnections: UInt32 { 40 }
+        @inlinable public static var servesLocalReads: UInt32 { 48 }
     }
 }

@@ -85,8 +85,9 @@ public struct Request: Hashable, Sendable {
     public var readConsistency: ReadConsistency
     /// Maximum age of the data for READ_CONSISTENCY_STALE, in milliseconds.
     public var maximumStalenessMilliseconds: UInt64
-    /// Reserved for reading your own writes on another node: the read waits until the node has applied this commit
-    /// index. Nodes do not support this field yet, so it must be zero.
+    /// A `commit_index` from any node, or zero. The statement waits until this node has applied that entry, and fails
+    /// with "not leader" after a second. An index that no node has sent only makes it wait for all committed entries.
+    /// This field requires `serves_local_reads`.
     public var minimumCommitIndex: UInt64
     /// For an exactly-once write: the number from the DatabaseResponse. Zero for all other requests.
     public var exactlyOnceSession: UInt64
@@ -107,6 +108,14 @@ public struct Request: Hashable, Sendable {
     public var sendsHeartbeats: Bool = false
     /// Asks for `declared_types` in the result of a query.
     public var wantsDeclaredTypes: Bool = false
+    /// Asks for `commit_index` in the responses to a statement.
+    public var wantsCommitIndex: Bool = false
+    /// The query reads the session's snapshot, and opens one if the session has none. It needs a session,
+    /// READ_CONSISTENCY_STALE, and `serves_local_reads`.
+    public var holdsSnapshot: Bool = false
+    /// For ExecSQLRequest, under the same conditions: the node runs nothing, closes the session's snapshot, and
+    /// responds when a commit may have changed what the queries have read from it.
+    public var awaitsChange: Bool = false
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
     public var body: Body?
@@ -166,6 +175,9 @@ extension Request: ProtobufMessage {
         if self.exactlyOnceAcknowledged != 0 { size &+= 2 &+ varintSize(self.exactlyOnceAcknowledged) }
         if self.sendsHeartbeats { size &+= 3 }
         if self.wantsDeclaredTypes { size &+= 3 }
+        if self.wantsCommitIndex { size &+= 3 }
+        if self.holdsSnapshot { size &+= 3 }
+        if self.awaitsChange { size &+= 3 }
         if let body = self.body { size &+= body.protobufFieldSize }
         return size
     }
@@ -197,6 +209,9 @@ extension Request: ProtobufMessage {
         }
         if self.sendsHeartbeats { writer.varint(1, key: ProtobufKey.sendsHeartbeats) }
         if self.wantsDeclaredTypes { writer.varint(1, key: ProtobufKey.wantsDeclaredTypes) }
+        if self.wantsCommitIndex { writer.varint(1, key: ProtobufKey.wantsCommitIndex) }
+        if self.holdsSnapshot { writer.varint(1, key: ProtobufKey.holdsSnapshot) }
+        if self.awaitsChange { writer.varint(1, key: ProtobufKey.awaitsChange) }
         self.body?.encodeProtobufField(into: &writer)
     }
 
@@ -221,6 +236,9 @@ extension Request: ProtobufMessage {
             case ProtobufKey.exactlyOnceAcknowledged: self.exactlyOnceAcknowledged = try reader.varint()
             case ProtobufKey.sendsHeartbeats: self.sendsHeartbeats = try reader.varint() != 0
             case ProtobufKey.wantsDeclaredTypes: self.wantsDeclaredTypes = try reader.varint() != 0
+            case ProtobufKey.wantsCommitIndex: self.wantsCommitIndex = try reader.varint() != 0
+            case ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
+            case ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             default:
                 if let body = try Body(protobuf: &reader, key: key, after: self.body) {
                     self.body = body
@@ -250,6 +268,9 @@ extension Request {
         @inlinable public static var exactlyOnceAcknowledged: UInt32 { 2208 }
         @inlinable public static var sendsHeartbeats: UInt32 { 8000 }
         @inlinable public static var wantsDeclaredTypes: UInt32 { 8008 }
+        @inlinable public static var wantsCommitIndex: UInt32 { 8016 }
+        @inlinable public static var holdsSnapshot: UInt32 { 8024 }
+        @inlinable public static var awaitsChange: UInt32 { 8032 }
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }

@@ -20,8 +20,9 @@ public struct RequestHeader: Hashable, Sendable {
     public var readConsistency: ReadConsistency = .default
     /// Maximum age of the data for READ_CONSISTENCY_STALE, in milliseconds.
     public var maximumStalenessMilliseconds: UInt64 = 0
-    /// Reserved for reading your own writes on another node: the read waits until the node has applied this commit
-    /// index. Nodes do not support this field yet, so it must be zero.
+    /// A `commit_index` from any node, or zero. The statement waits until this node has applied that entry, and fails
+    /// with "not leader" after a second. An index that no node has sent only makes it wait for all committed entries.
+    /// This field requires `serves_local_reads`.
     public var minimumCommitIndex: UInt64 = 0
     /// For an exactly-once write: the number from the DatabaseResponse. Zero for all other requests.
     public var exactlyOnceSession: UInt64 = 0
@@ -42,6 +43,14 @@ public struct RequestHeader: Hashable, Sendable {
     public var sendsHeartbeats: Bool = false
     /// Asks for `declared_types` in the result of a query.
     public var wantsDeclaredTypes: Bool = false
+    /// Asks for `commit_index` in the responses to a statement.
+    public var wantsCommitIndex: Bool = false
+    /// The query reads the session's snapshot, and opens one if the session has none. It needs a session,
+    /// READ_CONSISTENCY_STALE, and `serves_local_reads`.
+    public var holdsSnapshot: Bool = false
+    /// For ExecSQLRequest, under the same conditions: the node runs nothing, closes the session's snapshot, and
+    /// responds when a commit may have changed what the queries have read from it.
+    public var awaitsChange: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     public var kind: RequestKind?
     /// The position of the body in the bytes of the envelope.
@@ -75,6 +84,9 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.exactlyOnceAcknowledged: self.exactlyOnceAcknowledged = try reader.varint()
             case Request.ProtobufKey.sendsHeartbeats: self.sendsHeartbeats = try reader.varint() != 0
             case Request.ProtobufKey.wantsDeclaredTypes: self.wantsDeclaredTypes = try reader.varint() != 0
+            case Request.ProtobufKey.wantsCommitIndex: self.wantsCommitIndex = try reader.varint() != 0
+            case Request.ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
+            case Request.ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             default:
                 if let kind = RequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
@@ -107,6 +119,9 @@ public struct RequestHeader: Hashable, Sendable {
         self.exactlyOnceAcknowledged = envelope.exactlyOnceAcknowledged
         self.sendsHeartbeats = envelope.sendsHeartbeats
         self.wantsDeclaredTypes = envelope.wantsDeclaredTypes
+        self.wantsCommitIndex = envelope.wantsCommitIndex
+        self.holdsSnapshot = envelope.holdsSnapshot
+        self.awaitsChange = envelope.awaitsChange
         self.kind = kind
     }
 }

@@ -7,7 +7,8 @@ public struct ResponseHeader: Hashable, Sendable {
     /// ID of the request. Zero in the FailureResponse that the node sends before it closes the connection because of a
     /// protocol error.
     public var requestID: UInt64 = 0
-    /// Reserved: the commit index of the write, or the commit index that the read saw. Nodes do not set this field yet.
+    /// If the request has set `wants_commit_index`: the index of a committed entry that is at least as new as
+    /// everything that the statement has committed or read.
     public var commitIndex: UInt64 = 0
     /// Whether another response to the request follows. RowsResponse and BlockedResponse do not use this field. It is
     /// for a FilesResponse in several parts and for future kinds of responses, so that clients that do not know them

@@ -3,12 +3,12 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// The connections to the current leader.
+/// The connections to one member: the current leader, or the one that runs local reads.
 ///
 /// With the protobuf encoding, there is one connection, and the requests without a session of all databases share its
 /// session 0. With the dqlite encoding, and for other databases on an older node, each request uses an idle session or
 /// opens a new one.
-final class LeaderConnection: Sendable {
+final class MemberConnection: Sendable {
     private struct State {
         /// The number of leases: requests in flight, results that are still being read, and open sessions.
         var users = 0
@@ -21,11 +21,11 @@ final class LeaderConnection: Sendable {
 
     /// The use of a connection by one request or session. It ends when the lease is deallocated.
     final class Lease: Sendable {
-        let leader: LeaderConnection
+        let leader: MemberConnection
         let connection: DqliteConnection
         private let ticket: Mutex<CallLimits.Ticket>
 
-        init(leader: LeaderConnection, connection: DqliteConnection, ticket: CallLimits.Ticket) {
+        init(leader: MemberConnection, connection: DqliteConnection, ticket: CallLimits.Ticket) {
             self.leader = leader
             self.connection = connection
             self.ticket = Mutex(ticket)
@@ -50,7 +50,7 @@ final class LeaderConnection: Sendable {
     private let state = Mutex(State())
     private let limits: CallLimits
 
-    /// - Parameter link: The connection on which the leader was found. It is closed if this initializer throws.
+    /// - Parameter link: A connection to the member. It is closed if this initializer throws.
     init(
         on link: ConnectionLink, address: DqliteAddress, database: String, dialer: Dialer
     ) async throws(DqliteError) {
@@ -71,6 +71,10 @@ final class LeaderConnection: Sendable {
 
     /// Whether the node supports exactly-once writes, and is in another process.
     var hasExactlyOnceSocket: Bool { self.first.opened.exactlyOnceSession != 0 && !self.first.link.isLocal }
+
+    var servesLocalReads: Bool { self.first.opened.servesLocalReads }
+
+    var isOpen: Bool { self.first.isOpen }
 
     /// Whether requests are in flight, or sessions are open.
     var isBusy: Bool { self.state.withLock { $0.users > 0 } }
@@ -109,7 +113,9 @@ final class LeaderConnection: Sendable {
     /// Runs a short read on the calling thread, or returns `nil` if it has to run as a request.
     ///
     /// - Parameter database: The name of the database, or an empty string for the client's own.
-    func read(_ query: DqliteQuery, in database: String) -> RowMemory? { self.first.link.read(query, in: database) }
+    func read(_ query: DqliteQuery, in database: String, freshness: ReadFreshness? = nil) -> RowMemory? {
+        self.first.link.read(query, in: database, freshness: freshness)
+    }
 
     private func openSession(_ database: String) async throws(DqliteError) -> DqliteConnection {
         if self.state.withLock({ $0.isRetired }) { throw Self.retired }
@@ -160,7 +166,7 @@ final class LeaderConnection: Sendable {
         }
     }
 
-    /// Accepts no further requests, because the node is no longer the leader. Requests in flight can finish.
+    /// Accepts no further requests, for example after a change of the leader. Requests in flight can finish.
     func retire() {
         let unused = self.state.withLock { state -> [DqliteConnection] in
             guard !state.isRetired else { return [] }

@@ -1,0 +1,72 @@
+/// A live query: the current result of a closure, and a new one whenever a commit changes the rows that it reads.
+///
+/// ```swift
+/// for try await titles in database.observe({ try await $0.values("SELECT title FROM book", as: String.self).collect() }) {
+///     print(titles)
+/// }
+/// ```
+/// The closure runs only when the program asks for the next result, so a slow loop skips results. Each loop over this
+/// sequence begins with the current result, which includes every acknowledged write. Results never go backward.
+///
+/// The sequence continues through changes of the leader. It throws the errors of the closure, and
+/// ``DqliteError/Code-swift.struct/noLeader`` if no node can confirm within the timeout that its data is current. It ends
+/// when the task is canceled or the client stops.
+public struct DqliteObservation<Element>: AsyncSequence, Sendable {
+    let client: DqliteClient
+    let options: DqliteCallOptions
+    let file: String
+    let line: Int
+    let body: @Sendable (DqliteSnapshot) async throws -> Element
+    /// Runs before the first result.
+    package var prepare: @Sendable () async throws -> Void = {}
+
+    /// Waits for the results.
+    public struct AsyncIterator: AsyncIteratorProtocol {
+        fileprivate var observer: Observer<Element>?
+
+        /// Returns the next result, or `nil` if the task is canceled or the client has stopped.
+        public mutating func next() async throws -> Element? {
+            // Releasing the observer closes its session.
+            guard let observer = self.observer.take() else { return nil }
+            do {
+                let result = try await observer.next()
+                self.observer = observer
+                return result
+            } catch {
+                if Task.isCancelled || (error as? DqliteError)?.code == .clientIsShutDown { return nil }
+                throw error
+            }
+        }
+    }
+
+    /// Returns an iterator, which begins with the current result.
+    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(observer: Observer(self)) }
+}
+
+@available(*, unavailable)
+extension DqliteObservation.AsyncIterator: Sendable {}
+
+extension DqliteClient {
+    /// Returns a live query. See ``DqliteObservation``. This requires the protobuf encoding.
+    ///
+    /// - Parameters:
+    ///   - options: The timeout for each query, and for finding a node that can run the queries.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
+    ///   - body: Runs queries on its parameter, which is one snapshot. It can run often, so it should do nothing else.
+    public func observe<Value>(
+        options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line,
+        _ body: @escaping @Sendable (DqliteSnapshot) async throws -> Value
+    ) -> DqliteObservation<Value> {
+        DqliteObservation(client: self, options: options, file: file, line: line, body: body)
+    }
+
+    /// Returns the rows of a query, and new ones whenever a commit changes them. See ``DqliteObservation``.
+    public func observe(
+        _ query: DqliteQuery, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
+    ) -> DqliteObservation<[DqliteRow]> {
+        self.observe(options: options, file: file, line: line) {
+            try await $0.query(query, options: options, file: file, line: line).collect()
+        }
+    }
+}

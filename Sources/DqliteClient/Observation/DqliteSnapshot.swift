@@ -1,0 +1,91 @@
+import NIOCore
+import Synchronization
+
+/// The database at one moment, for the closure of a live query. It can only read, and only while the closure runs.
+///
+/// Each query receives all its rows before it returns.
+public final class DqliteSnapshot: DqliteQueryable {
+    /// What the closure has read.
+    struct Summary {
+        /// A hash of the queries and their rows. It does not depend on the order of the queries.
+        var digest = 0
+        /// An error after which the result is void, even if the closure has caught it.
+        var interruption: DqliteError?
+    }
+
+    private let session: DqliteConnection
+    private let options: DqliteCallOptions
+    /// The summary so far, or `nil` after the closure has returned.
+    private let summary = Mutex<Summary?>(Summary())
+
+    /// - Parameter options: The consistency of the snapshot, and the default timeout of its queries.
+    init(on session: DqliteConnection, options: DqliteCallOptions) { (self.session, self.options) = (session, options) }
+
+    /// Rejects further queries.
+    func end() -> Summary { self.summary.withLock { $0.take() } ?? Summary() }
+
+    /// Runs a query on the snapshot. The read consistency in the options has no effect.
+    public func query(
+        _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
+    ) async throws(DqliteError) -> DqliteRowSequence {
+        guard self.summary.withLock({ $0 != nil }) else {
+            throw DqliteError(
+                .transactionEnded, message: "a snapshot can be used only inside its closure", file: file, line: line)
+        }
+        var own = self.options
+        (own.timeout, own.includesDeclaredTypes) = (options.timeout ?? own.timeout, options.includesDeclaredTypes)
+        own.holdsSnapshot = true
+        var hasher = Hasher()
+        hasher.combine(query)
+        defer { self.summary.withLock { $0?.digest &+= hasher.finalize() } }
+        do throws(DqliteError) {
+            let result = try await self.session.query(query, options: own, file: file, line: line)
+            let rows = try await result.collect()
+            hasher.combine(result.columns.names)
+            for row in rows { row.hash(into: &hasher) }
+            return DqliteRowSequence(columns: result.columns, rows: rows)
+        } catch {
+            if error.isAboutMember || error.code == .clientIsShutDown {
+                self.summary.withLock { $0?.interruption = error }
+            }
+            hasher.combine(error.message)
+            throw error.with(outcome: .notCommitted)
+        }
+    }
+
+    /// Fails, because a snapshot can only read.
+    public func execute(
+        _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
+    ) async throws(DqliteError) -> DqliteExecuteResult {
+        throw DqliteError(.invalidQuery, message: "a live query can only read", file: file, line: line)
+    }
+
+    /// Fails, because all queries of a snapshot already see the same data.
+    public func withTransaction<Value>(
+        _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
+        line: Int, _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
+        throw DqliteError(
+            .transactionInProgress,
+            message: "a live query cannot begin a transaction; its queries already read one snapshot", file: file,
+            line: line)
+    }
+}
+
+extension DqliteRow {
+    fileprivate func hash(into hasher: inout Hasher) {
+        var walker = RowWalker(self)
+        for _ in 0..<walker.columnCount {
+            let cell = walker.next()
+            hasher.combine(cell.dataType)
+            switch cell.content {
+            case .null: break
+            case .integer(let value): hasher.combine(value)
+            case .real(let value): hasher.combine(value.bitPattern)
+            case .text(let range), .blob(let range):
+                hasher.combine(range.count)
+                self.memory.withBytes(in: range) { hasher.combine(bytes: $0) }
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+import DqliteProtocol
+import NIOCore
+
+/// Runs a live query in a session on one member, and moves to another session when that one fails.
+///
+/// Between two results, the session has a request that the node answers when a commit changes what was read.
+final class Observer<Value> {
+    /// An error that is no fault of the closure.
+    private struct Interruption: Error {
+        var reason: DqliteError
+    }
+
+    private let observation: DqliteObservation<Value>
+    private var session: DqliteConnection?
+    private var change: Requester.Pending<ExecSQLRequest>?
+    /// The digest of the last result, or `nil` before the first one.
+    private var digest: Int?
+    /// The earliest time for the next run. A query thus takes at most half of the time.
+    private var nextRun = NIODeadline.distantPast
+
+    init(_ observation: DqliteObservation<Value>) { self.observation = observation }
+
+    deinit { self.session?.drop() }
+
+    private var client: DqliteClient { self.observation.client }
+
+    /// Waits for a result that differs from the last one.
+    func next() async throws -> Value {
+        if self.digest == nil { try await self.prepare() }
+        var (attempts, failures): (Attempts?, Int) = (nil, 0)
+        while true {
+            do {
+                try await self.awaitChange()
+                let (value, digest) = try await self.run(after: failures)
+                (attempts, failures) = (nil, 0)
+                if exchange(&self.digest, with: digest) != digest { return value }
+            } catch let interruption as Interruption {
+                self.session.take()?.drop()
+                failures += 1
+                if attempts == nil { attempts = try self.client.begin(self.observation.options, onlyReads: true) }
+                try await self.pause(after: interruption.reason, failures: failures, &attempts!)
+            }
+        }
+    }
+
+    private func prepare() async throws {
+        do throws(DqliteError) {
+            _ = try self.client.begin(self.observation.options, onlyReads: true)
+            guard self.client.configuration.connection.encoding == .protobuf else {
+                throw DqliteError(.invalidQuery, message: "the dqlite encoding does not support live queries")
+            }
+        } catch {
+            throw error.at(file: self.observation.file, line: self.observation.line)
+        }
+        try await self.observation.prepare()
+    }
+
+    private func awaitChange() async throws {
+        guard let change = self.change.take() else { return }
+        _ = try await self.interruptible { () throws(DqliteError) in try await change.value(ignoringCancellation: false)
+        }
+        let rest = self.nextRun - self.client.now
+        // A timer would delay a short query by more than its duration.
+        if rest > .milliseconds(1) { await self.client.board.eventLoop.wait(for: Duration(rest)) }
+    }
+
+    /// Runs the closure on a new snapshot, and asks the node to report the next change.
+    private func run(after failures: Int) async throws -> (Value, digest: Int) {
+        let isNew = self.session == nil
+        // Look for the leader before taking a turn.
+        let address =
+            isNew
+            ? try await self.interruptible { () throws(DqliteError) in try await self.member(after: failures) } : nil
+        let readers = self.client.readers
+        try await readers.evaluations.take(until: .distantFuture)
+        defer { readers.evaluations.release() }
+        if let address {
+            self.session = try await self.interruptible { () throws(DqliteError) in
+                let deadline = self.client.now + TimeAmount(clamping: readers.dialer.configuration.connectTimeout) * 2
+                return try await readers.openSession(
+                    in: self.client.configuration.database, on: address, until: deadline)
+            }
+        }
+        guard let session = self.session else { preconditionFailure("the session was opened") }
+        // A new session may be on another node, so its first snapshot includes every committed entry.
+        var options = DqliteCallOptions(
+            timeout: self.observation.options.timeout, readConsistency: isNew ? .local(maximumLag: .zero) : .local)
+        options.minimumIndex = self.client.dialer.floor.minimumIndex(isLocal: session.link.isLocal)
+        let (snapshot, start) = (DqliteSnapshot(on: session, options: options), self.client.now)
+        let result: Result<Value, any Error>
+        do { result = .success(try await self.observation.body(snapshot)) } catch { result = .failure(error) }
+        let summary = snapshot.end()
+        try Task.checkCancellation()
+        if let reason = summary.interruption {
+            readers.avoid(session.address)
+            throw Interruption(reason: reason)
+        }
+        let value = try result.get()
+        options.awaitsChange = true
+        self.change = try session.requester.send(ExecSQLRequest(sql: ""), options: options)
+        let now = self.client.now
+        self.nextRun = now + (isNew ? .zero : min(now - start, .seconds(1)))
+        return (value, summary.digest)
+    }
+
+    /// Returns the member for a new session: in turns, the one for local reads and the leader.
+    private func member(after failures: Int) async throws(DqliteError) -> DqliteAddress {
+        let timeout = TimeAmount(clamping: self.client.readers.livenessTimeout)
+        if failures % 2 == 1 {
+            // During an election, no member can confirm its data.
+            _ = try? await self.client.board.leader(until: self.client.now + timeout)
+        }
+        if failures == 0 || failures % 2 == 1, let address = self.client.readers.address() { return address }
+        return try await self.client.board.leader(until: self.client.now + timeout).address
+    }
+
+    /// Waits before the next attempt, or throws if the time is over.
+    private func pause(after error: DqliteError, failures: Int, _ attempts: inout Attempts) async throws {
+        if error.code == .clientIsShutDown { throw error }
+        try Task.checkCancellation()
+        if failures % 2 == 0, error.code == .connectFailed || error.code == .notLeader,
+            let leader = self.client.board.currentLeader
+        {
+            self.client.note(error, leader)
+        }
+        guard let pause = attempts.pause(now: self.client.now) else {
+            guard error.isAboutLeader || error.code == .noLeader else { throw error }
+            throw DqliteError(
+                .noLeader, message: "the live query is cut off: no node could confirm in time that its data is current",
+                underlyingError: error, file: self.observation.file, line: self.observation.line)
+        }
+        await self.client.board.eventLoop.wait(for: pause)
+    }
+
+    private func interruptible<Result>(_ body: () async throws(DqliteError) -> Result) async throws -> Result {
+        do throws(DqliteError) { return try await body() } catch {
+            if error.isAboutMember || [.noLeader, .deadlineExceeded].contains(error.code) {
+                throw Interruption(reason: error)
+            }
+            throw error.at(file: self.observation.file, line: self.observation.line)
+        }
+    }
+}

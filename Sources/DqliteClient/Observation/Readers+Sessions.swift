@@ -1,0 +1,65 @@
+import DqliteProtocol
+import NIOCore
+import Synchronization
+
+/// The sessions of live queries. They have their own connections, which close when their node is cut off.
+extension Readers {
+    /// How often the client checks that a node with live queries follows a leader.
+    private static let checkInterval = Duration.milliseconds(400)
+    /// The number of checks after which live queries on another member try the chosen one again.
+    private static let checksOfSubstitute = 25
+
+    /// Opens a session on a member.
+    func openSession(
+        in database: String, on address: DqliteAddress, until deadline: NIODeadline
+    ) async throws(DqliteError) -> DqliteConnection {
+        let limit = max(2, min(256, self.dialer.configuration.maximumQueuedRequests / 2))
+        let first = try await self.connect(to: address, until: deadline) {
+            self.state.withLock { $0.observing }.first {
+                $0.address == address && $0.isOpen && ($0.link.isLocal || $0.link.sessionCount < limit)
+            }
+        } open: { link throws(DqliteError) in
+            let first = try await DqliteConnection.open(
+                on: link, address: address, database: self.database, configuration: self.dialer.configuration,
+                eventLoopGroup: self.dialer.eventLoopGroup, logger: self.dialer.logger, deadline: deadline,
+                isStateless: true)
+            try self.begin(on: link, to: address, isSupported: first.opened.servesLocalReads) {
+                first.link.close(await self.monitor(first))
+                self.state.withLock { $0.observing.removeAll { $0 === first } }
+            }
+            self.state.withLock { $0.observing.append(first) }
+            return first
+        }
+        return try await first.openSession(database: database)
+    }
+
+    /// Returns the reason for closing a connection, as soon as there is one.
+    ///
+    /// A node that is cut off looks like one without writes, so the client reads from it regularly. That also makes the
+    /// leader announce each commit to it.
+    private func monitor(_ first: DqliteConnection) async -> DqliteError {
+        var options = DqliteCallOptions(
+            timeout: self.livenessTimeout * 3, readConsistency: .local(maximumLag: Self.checkInterval / 2))
+        (options.minimumIndex, options.isMeasured) = (1, true)
+        var checks = 0
+        while true {
+            await self.board.eventLoop.wait(for: Self.checkInterval)
+            checks += 1
+            if Task.isCancelled { return LeaderBoard.shutDown }
+            let hasMoved = checks >= Self.checksOfSubstitute && self.address().map { $0 != first.address } == true
+            guard first.link.sessionCount > 1, !hasMoved else {
+                return DqliteError(.connectionClosed, message: "the client no longer needs the connection")
+            }
+            do throws(DqliteError) {
+                _ = try await first.value("SELECT 1", as: Int.self, options: options)
+            } catch {
+                if Task.isCancelled { return LeaderBoard.shutDown }
+                if error.isBusy { continue }
+                self.avoid(first.address)
+                return DqliteError(
+                    .connectionClosed, message: "\(first.address) cannot confirm that its data is current",
+                    underlyingError: error)
+            }
+        }
+    }
+}

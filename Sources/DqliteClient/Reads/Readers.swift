@@ -1,0 +1,169 @@
+import DqliteProtocol
+import NIOCore
+import Synchronization
+
+/// Chooses the member that runs a client's local reads and live queries, and keeps the connections to it.
+final class Readers: Sendable {
+    struct State {
+        /// The member to use whenever it works, or `nil` for any follower.
+        var preferred: DqliteAddress?
+        /// The follower that the client has picked, and the last one that has failed.
+        var picked: DqliteAddress?
+        var failed: DqliteAddress?
+        var connection: MemberConnection?
+        /// The time until which reads go to the leader, because it has run one that the member could not.
+        var pausedUntil = NIODeadline.distantPast
+        /// Session 0 of each connection that has the sessions of live queries.
+        var observing: [DqliteConnection] = []
+    }
+
+    let dialer: Dialer
+    let board: LeaderBoard
+    /// The database that session 0 opens.
+    let database: String
+    let livenessTimeout: Duration
+    let state: Mutex<State>
+    /// Lets one task connect at a time.
+    private let connecting: Turns
+    /// The last attempt to connect that has failed.
+    private let lastFailure = Mutex<(DqliteAddress, DqliteError, NIODeadline)?>(nil)
+    /// The live queries that run their closures. Each of them occupies a read connection of the node.
+    let evaluations: Turns
+    private let wasUsed = Atomic(false)
+    /// The work that monitors a connection, and closes it when its task is canceled.
+    private let monitors = AsyncStream.makeStream(of: (@Sendable () async -> Void).self)
+
+    init(_ configuration: DqliteClientConfiguration, dialer: Dialer, board: LeaderBoard) {
+        (self.dialer, self.board, self.database) = (dialer.forAnyNode, board, configuration.database)
+        self.livenessTimeout = min(configuration.livenessTimeout, .seconds(86_400))
+        self.state = Mutex(State(preferred: configuration.preferredReader))
+        self.connecting = Turns(limit: 1, eventLoop: board.eventLoop)
+        self.evaluations = Turns(limit: 16, eventLoop: board.eventLoop)
+    }
+
+    /// Monitors the connections until the task is canceled, and then closes them.
+    func run() async {
+        await withDiscardingTaskGroup { group in
+            for await monitor in self.monitors.stream { group.addTask { await monitor() } }
+            self.connecting.close(LeaderBoard.shutDown)
+            self.evaluations.close(LeaderBoard.shutDown)
+        }
+    }
+
+    // MARK: The member
+
+    func prefer(_ address: DqliteAddress) { self.state.withLock { $0.preferred = address } }
+
+    /// Whether the client can have read from a node that is not the leader.
+    var isUsed: Bool { self.wasUsed.load(ordering: .acquiring) }
+
+    /// Returns the member to use, or `nil` if the client knows no follower.
+    func address() -> DqliteAddress? {
+        if let known = self.state.withLock({ $0.preferred ?? $0.picked }) { return known }
+        let followers = self.board.followers
+        return self.state.withLock { state in
+            state.picked = state.picked ?? followers.filter { $0 != state.failed }.randomElement() ?? followers.first
+            return state.picked
+        }
+    }
+
+    /// Records that a member cannot run reads now, so that the client picks another follower.
+    func avoid(_ address: DqliteAddress) {
+        self.state.withLock { if $0.picked == address { ($0.picked, $0.failed) = (nil, address) } }
+    }
+
+    /// Sends reads to the leader for a second.
+    func pause() { self.state.withLock { $0.pausedUntil = self.board.eventLoop.now + .seconds(1) } }
+
+    // MARK: Connections
+
+    /// The connection for local reads, or `nil` if there is none.
+    var current: MemberConnection? { self.state.withLock { $0.connection } }
+
+    /// Returns the connection for local reads, or `nil` if the leader has to run them.
+    func connection(until deadline: NIODeadline) async throws(DqliteError) -> MemberConnection? {
+        guard self.state.withLock({ $0.pausedUntil }) <= self.board.eventLoop.now, let address = self.address() else {
+            return nil
+        }
+        return try await self.connect(to: address, until: deadline) {
+            self.current.flatMap { $0.address == address && $0.isOpen ? $0 : nil }
+        } open: { link throws(DqliteError) in
+            let member = try await MemberConnection(
+                on: link, address: address, database: self.database, dialer: self.dialer)
+            try self.begin(on: link, to: address, isSupported: member.servesLocalReads) {
+                await self.monitor(member, isLocal: link.isLocal)
+            }
+            self.state.withLock { exchange(&$0.connection, with: member) }?.retire()
+            return member
+        }
+    }
+
+    /// Returns an existing connection, or opens one.
+    func connect<Connection>(
+        to address: DqliteAddress, until deadline: NIODeadline, existing: () -> Connection?,
+        open: (ConnectionLink) async throws(DqliteError) -> Connection
+    ) async throws(DqliteError) -> Connection {
+        if let connection = existing() { return connection }
+        try await self.connecting.take(until: deadline)
+        defer { self.connecting.release() }
+        if let connection = existing() { return connection }
+        // Calls that have waited for their turn must not wait for the same member one after another.
+        if let (failed, error, time) = self.lastFailure.withLock({ $0 }), failed == address,
+            self.board.eventLoop.now < time + .milliseconds(20)
+        {
+            throw error
+        }
+        do throws(DqliteError) {
+            return try await open(try await self.dialer.connect(to: address))
+        } catch {
+            if error.code == .cancelled || error.code == .clientIsShutDown { throw error }
+            let error =
+                error.code == .deadlineExceeded
+                ? DqliteError(.connectFailed, message: error.message, underlyingError: error) : error
+            self.lastFailure.withLock { $0 = (address, error, self.board.eventLoop.now) }
+            self.avoid(address)
+            throw error
+        }
+    }
+
+    /// Starts the monitor of a new connection. Closes the connection and throws if the client cannot use it.
+    func begin(
+        on link: ConnectionLink, to address: DqliteAddress, isSupported: Bool,
+        monitor: @escaping @Sendable () async -> Void
+    ) throws(DqliteError) {
+        self.wasUsed.store(true, ordering: .releasing)
+        if isSupported, case .enqueued = self.monitors.continuation.yield(monitor) { return }
+        let error =
+            isSupported
+            ? LeaderBoard.shutDown
+            : DqliteError(.connectFailed, message: "\(address) is too old for local reads and live queries; upgrade it")
+        link.close(error)
+        throw error
+    }
+
+    /// Closes the connection for local reads if the member does not respond while reads wait for it.
+    private func monitor(_ member: MemberConnection, isLocal: Bool) async {
+        while member.isOpen, !Task.isCancelled {
+            await self.board.eventLoop.wait(for: self.livenessTimeout)
+            guard member.isBusy, !isLocal, !Task.isCancelled else { continue }
+            do throws(DqliteError) {
+                _ = try await member.isLeading(timeout: self.livenessTimeout)
+            } catch {
+                guard error.code == .deadlineExceeded else { continue }
+                member.close(DqliteError(.connectionClosed, message: "\(member.address) does not respond"))
+            }
+        }
+        self.state.withLock { if $0.connection === member { $0.connection = nil } }
+        member.retire()
+    }
+}
+
+extension DqliteError {
+    /// Whether another member, or the same one a little later, may be able to run a read that has failed.
+    var isAboutMember: Bool {
+        // A node returns the last two codes while it installs a snapshot, and when it stops.
+        self.isTemporary || self.code == .tooManyRequests
+            || [FailureCode.cannotOpen, FailureCode.interrupted].contains(self.server?.extendedResultCode)
+                && self.code == .sqlite
+    }
+}

@@ -1,0 +1,139 @@
+internal import CReplicaPager
+internal import CSQLite
+internal import DqliteProtocol
+internal import DqliteRaft
+internal import Synchronization
+
+/// A snapshot of the committed view that a session keeps between its requests, and the pages that it reads from it.
+///
+/// The session borrows the snapshot's connection for each request. Any thread can close the snapshot.
+final class HeldSnapshot: Sendable {
+    private struct State {
+        var reader: Reader?
+        var isBorrowed = false
+        var start: Instant?
+        /// Whether a result can depend on more than the recorded pages.
+        var readsEverything = false
+        /// Why the snapshot was closed before the session ended it.
+        var loss: EngineError?
+        /// The time of the next alarm, or `nil` if none is set.
+        var alarm: Instant?
+    }
+
+    private let session: UInt64
+    private let database: Database
+    private let state = Mutex(State())
+
+    init(of session: UInt64, in database: Database) { (self.session, self.database) = (session, database) }
+
+    /// When the snapshot was opened, or `nil` if it is not open.
+    var start: Instant? { self.state.withLock { $0.start } }
+
+    /// Returns the connection of the open snapshot. Pass it to ``takeBack(_:)`` afterwards.
+    func borrow() -> Reader? {
+        self.state.withLock { state in
+            state.isBorrowed = state.reader != nil
+            return state.reader
+        }
+    }
+
+    /// Opens the snapshot on a connection that the session has borrowed, unless it is open. Throws if it was lost.
+    func open(on reader: Reader) throws(EngineError) {
+        let (isOpen, loss) = self.state.withLock { ($0.reader != nil, $0.loss) }
+        if let loss { throw loss }
+        let connection = reader.connection
+        guard !isOpen else {
+            // SQLite ends a transaction after some errors.
+            guard connection.isInAutocommit else { return }
+            throw EngineError(code: FailureCode.abortRollback, message: "an earlier error has closed the snapshot")
+        }
+        self.database.watchers.withLock { $0.beginReading(self.session) }
+        try connection.execute("BEGIN")
+        // The pager does not see reads from SQLite's cache.
+        connection.charged { _ = sqlite3_db_release_memory(connection.handle) }
+        rp_connection_record_reads(connection.handle, reader.readPages, UInt32(ChangeWatchers.maximumPages))
+        let now = self.database.parts.clock.now
+        self.state.withLock { ($0.reader, $0.isBorrowed, $0.start) = (reader, true, now) }
+        self.setAlarm()
+    }
+
+    /// Records that a result can change although the pages that were read do not.
+    func noteUnrecordedRead() { self.state.withLock { $0.readsEverything = true } }
+
+    /// Returns `false` if the connection is not that of the snapshot.
+    func takeBack(_ reader: Reader) -> Bool {
+        let (isOwn, isLost) = self.state.withLock { state in
+            if state.reader === reader { state.isBorrowed = false }
+            return (state.reader === reader, state.loss != nil)
+        }
+        if isOwn, isLost { _ = self.release() }
+        return isOwn
+    }
+
+    /// Closes the snapshot, at the latest when the running request ends. Further reads of it fail.
+    func lose(because reason: StopReason) {
+        self.state.withLock { if $0.reader != nil { $0.loss = $0.loss ?? EngineError(reason) } }
+        _ = self.release(onlyIfLost: true)
+    }
+
+    /// Closes the snapshot between two requests. Returns the pages that were read, or `nil` if it was lost.
+    func end() -> ChangeWatchers.Pages? {
+        let pages = self.release()
+        return self.state.withLock { state in
+            defer { state = State(alarm: state.alarm) }
+            return state.loss != nil ? nil : state.readsEverything ? .all : pages
+        }
+    }
+
+    /// Closes the snapshot, because the session ends. A borrowed connection may have an active statement, so it closes.
+    func close() {
+        _ = self.release()
+        if let reader = self.state.withLock({ $0.reader.take() }) {
+            rp_connection_record_reads(reader.connection.handle, nil, 0)
+        }
+        self.database.watchers.withLock { $0.endReading(self.session) }
+    }
+
+    /// Passes the connection to other sessions unless it is borrowed, and returns the pages that were read.
+    private func release(onlyIfLost: Bool = false) -> ChangeWatchers.Pages {
+        let reader = self.state.withLock { state -> Reader? in
+            guard !state.isBorrowed, state.loss != nil || !onlyIfLost else { return nil }
+            state.start = nil
+            return state.reader.take()
+        }
+        guard let reader else { return .only([]) }
+        defer { self.database.returnReader(reader) }
+        let count = rp_connection_record_reads(reader.connection.handle, nil, 0)
+        reader.connection.rollBack()
+        guard count <= ChangeWatchers.maximumPages else { return .all }
+        return .only(Array(UnsafeBufferPointer(start: reader.readPages, count: Int(count))))
+    }
+
+    // MARK: The time limit
+
+    private var limit: Duration { self.database.parts.configuration.maximumTransactionDuration }
+
+    /// Closes the snapshot if it is as old as a transaction may become.
+    func alarm(now: Instant) {
+        let start = self.state.withLock { state in
+            if let alarm = state.alarm, alarm <= now { state.alarm = nil }
+            return state.start
+        }
+        guard let start else { return }
+        if now - start >= self.limit { self.lose(because: .transactionTooLong(self.limit)) } else { self.setAlarm() }
+    }
+
+    private func setAlarm() {
+        let alarm = self.state.withLock { state -> Instant? in
+            guard state.alarm == nil else { return nil }
+            state.alarm = state.start.map { $0 + self.limit }
+            return state.alarm
+        }
+        if let alarm { self.database.setAlarm(for: self.session, at: alarm) }
+    }
+}
+
+extension ResponseSink {
+    /// Ends a request that has waited for a change.
+    func changed() { self.result(ResultResponse()) }
+}
