@@ -168,7 +168,7 @@ def running(dqlite: str, count: int = 3, flags: Sequence[str] = (), is_faulty: b
             wait_until(lambda: cluster.status().get("healthy") and len(cluster.status()["members"]) == count)
             wait_until(cluster.elections, limit=5)
             yield cluster
-        except Exception:
+        except (Exception, SystemExit):
             for node in cluster.nodes:
                 print(node.address, *node.log.splitlines()[-12:], sep="\n")
             raise

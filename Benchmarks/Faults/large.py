@@ -13,6 +13,7 @@ import pathlib
 import sqlite3
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Callable
@@ -40,6 +41,14 @@ def timed(body: Callable[[], object]) -> float:
     return time.monotonic() - start
 
 
+def remove(path: pathlib.Path) -> None:
+    """Deletes a file in steps. A file system that discards gigabytes at once delays all syncs for seconds."""
+    for size in range(path.stat().st_size, 0, -(32 << 20)):
+        os.truncate(path, size)
+        time.sleep(0.05)
+    path.unlink()
+
+
 def measure_plain(source: pathlib.Path) -> tuple[dict[str, float], str]:
     """Returns the seconds for each step, and a summary of the rows."""
     path = source.with_name("plain.db")
@@ -50,7 +59,8 @@ def measure_plain(source: pathlib.Path) -> tuple[dict[str, float], str]:
         for name, sql in STATEMENTS.items():
             times[name] = timed(lambda sql=sql: plain.executescript(sql))  # type: ignore[misc]
         summary = plain.execute(CHECK).fetchone()[0]
-    path.unlink()
+    remove(path)
+    os.sync()
     return times, summary
 
 
@@ -84,19 +94,23 @@ def measure(cluster: Cluster, body: Callable[[], object]) -> tuple[float, int, f
 
 
 def main(dqlite: str, megabytes: str = "500") -> None:
-    with running(dqlite) as cluster:
-        source = cluster.folder / "source.db"
+    with tempfile.TemporaryDirectory() as folder:
+        source = pathlib.Path(folder, "source.db")
         with contextlib.closing(sqlite3.connect(source)) as file:
             file.executescript(FILL.format(rows=int(megabytes) * 1950))
         print(f"{source.stat().st_size / 1e6:.0f} MB", flush=True)
-        plain, summary = measure_plain(source)
+        compare(dqlite, source, *measure_plain(source))
+
+
+def compare(dqlite: str, source: pathlib.Path, plain: dict[str, float], summary: str) -> None:
+    with running(dqlite) as cluster:
         session, term = Session(cluster.leader().port), cluster.elections()
 
         def run(name: str) -> None:
             if name in STATEMENTS:
-                return session.run(STATEMENTS[name])
-            subprocess.check_output([dqlite, "import", "--members", cluster.members, "test", source])
-            return source.unlink()
+                session.run(STATEMENTS[name])
+            else:
+                subprocess.check_output([dqlite, "import", "--members", cluster.members, "test", source])
 
         for name, expected in plain.items():
             seconds, memory, longest = measure(cluster, lambda name=name: run(name))  # type: ignore[misc]
@@ -106,6 +120,8 @@ def main(dqlite: str, megabytes: str = "500") -> None:
                 f"{cluster.elections() - term} elections",
                 flush=True,
             )
+            if name == "import":
+                remove(source)
         found = subprocess.check_output([dqlite, "sql", "--members", cluster.members, "test", CHECK], text=True)
         if found.splitlines()[-1] != summary:
             sys.exit(f"error: the rows differ: {found} instead of {summary}")

@@ -1,5 +1,5 @@
 // SQLite's temporary files, such as those for sorting and for TEMP tables. SQLite's default VFS reads and writes them.
-// The functions here only choose their directory and limit their total size.
+// The functions here only choose their directory, limit their total size, and pace large ones.
 
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +11,11 @@ struct rp_quota {
     atomic_llong used;
     long long limit;
 };
+
+// The system would write back, and later discard, a large file in bursts of gigabytes. These delay the syncs of the log
+// for so long that the leader steps down. Above this size, files therefore grow and shrink in steps with a sync each.
+#define LARGE_FILE (256 << 20)
+#define STEP (32 << 20)
 
 static _Thread_local bool limit_hit;
 
@@ -56,9 +61,15 @@ static void set_size(temporary_file *file, int64_t size) {
     file->size = size;
 }
 
+static int finish_step(sqlite3_file *real) { return real->pMethods->xSync(real, SQLITE_SYNC_NORMAL); }
+
 static int temporary_close(sqlite3_file *base) {
     temporary_file *file = (temporary_file *)base;
-    int rc = file->real->pMethods->xClose(file->real);
+    sqlite3_file *real = file->real;
+    for (int64_t size = file->size - STEP; size > LARGE_FILE; size -= STEP) {
+        if (real->pMethods->xTruncate(real, size) != SQLITE_OK || finish_step(real) != SQLITE_OK) break;
+    }
+    int rc = real->pMethods->xClose(real);
     set_size(file, 0);
     rp_quota_release(file->quota);
     sqlite3_free(file->path);
@@ -82,6 +93,7 @@ static int temporary_write(sqlite3_file *base, const void *bytes, int count, sql
         }
     }
     int rc = file->real->pMethods->xWrite(file->real, bytes, count, offset);
+    if (rc == SQLITE_OK && size > LARGE_FILE && size / STEP < file->size / STEP) rc = finish_step(file->real);
     if (rc != SQLITE_OK) set_size(file, size);
     return rc == SQLITE_FULL ? rp_disk_full() : rc;
 }
