@@ -22,4 +22,14 @@ final class Journal: Sendable {
         try Data(contentsOf: URL(filePath: path)).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
             .dropLast().map { try JSONDecoder().decode(type, from: $0) }
     }
+
+    /// Returns the last complete entry of a journal, or `nil` if there is none or it is longer than 1 KiB.
+    static func lastEntry<Entry: Decodable>(_ type: Entry.Type, path: String) -> Entry? {
+        guard let file = FileHandle(forReadingAtPath: path) else { return nil }
+        defer { try? file.close() }
+        guard let size = try? file.seekToEnd(), (try? file.seek(toOffset: size - min(size, 1024))) != nil,
+            let lines = try? file.readToEnd()?.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        else { return nil }
+        return lines.dropLast().last.flatMap { try? JSONDecoder().decode(type, from: $0) }
+    }
 }

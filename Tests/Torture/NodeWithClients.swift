@@ -30,6 +30,8 @@ struct NodeWithClients: AsyncParsableCommand {
         var seed: UInt64
         var logLevel: String
         var runsCounter: Bool?
+        /// Whether the process also runs a ``ReadClient``.
+        var checksReads: Bool?
     }
 
     /// The clients for each workload.
@@ -68,12 +70,22 @@ struct NodeWithClients: AsyncParsableCommand {
     ) throws -> ([DqliteDatabase], [Client]) {
         let workloads = try run.workloads(journal: settings.journal)
         let first = DqliteDatabase(workloads[0].database, configuration: Self.configuration(settings), logger: logger)
-        let databases = [first] + workloads.dropFirst().map { DqliteDatabase($0.database, on: first) }
+        var databases = [first] + workloads.dropFirst().map { DqliteDatabase($0.database, on: first) }
         var clients: [Client] = []
         for (workload, database) in zip(workloads, databases) {
             for _ in 0..<Self.clients {
                 let client = WorkloadClient(number: process << 8 + clients.count, client: database.client)
                 clients.append { await client.run(workload, seed: settings.seed, run: run) }
+            }
+        }
+        if settings.checksReads == true {
+            let database = DqliteDatabase(ReadClient.database, on: first)
+            let client = try ReadClient(
+                database, copy: settings.node, nodes: settings.members.count,
+                files: ReadFiles(journal: settings.journal), run: run)
+            databases.append(database)
+            clients.append {
+                await cancelWhenGracefulShutdown { await client.run(seed: settings.seed &+ UInt64(process << 8)) }
             }
         }
         return (databases, clients)

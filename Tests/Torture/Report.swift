@@ -32,6 +32,8 @@ struct Report: Sendable {
     var notes: [String] = []
     /// The number of backups that were saved and checked.
     var backups = 0
+    /// The local reads and the results of observers, or `nil` if the run had none.
+    var reads: ReadChecker?
 
     /// The lines of the summary that show the longest times without an acknowledged write after a fault, for all faults
     /// and for each kind.
@@ -68,6 +70,7 @@ struct Report: Sendable {
                 "\(workload.database): \(total) operations: \(outcomes[.acknowledged] ?? 0) acknowledged, "
                     + "\(outcomes[.unknown] ?? 0) unknown, \(outcomes[.failed] ?? 0) failed")
         }
+        lines += self.reads?.summary ?? []
         if let hostility = self.hostility { lines.append(hostility.summary) }
         lines.append("faults: \(self.faults.count)")
         lines += self.gaps
@@ -95,6 +98,7 @@ struct Report: Sendable {
             lines += ["", workload.database]
             lines += workload.history
         }
+        if let reads = self.reads { lines += ["", ReadClient.database] + reads.history }
         try lines.joined(separator: "\n").write(to: file, atomically: true, encoding: .utf8)
     }
 }

@@ -13,7 +13,8 @@ struct Torture: AsyncParsableCommand {
             connections. Clients append to lists, transfer money, and add to sets. All responses must be strictly \
             serializable, and at the end, all nodes must have equal database files. One more client tries to stall, \
             crash, or fill the nodes. Some nodes are embedded in a program with clients of its own, which do not use \
-            sockets. Nodes whose files are damaged must heal, and no other node may report damage.
+            sockets. These programs and a remote client also check local reads and observers. Nodes whose files are \
+            damaged must heal, and no other node may report damage.
             """,
         subcommands: [Counter.self, NodeWithClients.self])
 
@@ -36,7 +37,7 @@ struct Torture: AsyncParsableCommand {
     @Flag(help: "Print each fault.") var verbose = false
     @Option(help: "The lowest level of the nodes' log messages; see `dqlite node --help`.") var logLevel = "notice"
     @Flag(help: "Keep the nodes' directories and logs.") var keep = false
-    @Flag(help: "Test the checks: record writes that never happened. The run fails if the checks work.")
+    @Flag(help: "Test the checks: record writes and reads that never happened. The run fails if the checks work.")
     var plantLostWrite = false
     @Flag(
         help: """

@@ -30,6 +30,8 @@ actor TortureNode {
     private var mayHaveClients = true
     /// Whether every process has clients, which increment a counter.
     private var runsCounter = false
+    /// Whether processes with clients also run a ``ReadClient``.
+    private var checksReads = false
     /// Whether the next process has clients, or `nil` if every second one has.
     private var nextHasClients: Bool?
     /// The programs that the node starts with.
@@ -84,6 +86,12 @@ actor TortureNode {
         self.nextHasClients = withClients
     }
 
+    /// Adds a ``ReadClient`` to the processes with clients, which include the next one.
+    func checkReads() {
+        self.checksReads = true
+        self.nextHasClients = true
+    }
+
     /// Returns the arguments of a node without clients in its process.
     func arguments(dataDirectory: String) -> [String] {
         [
@@ -109,7 +117,7 @@ actor TortureNode {
         let settings = NodeWithClients.Settings(
             node: self.number, start: self.starts, port: self.port, members: self.members,
             dataDirectory: self.dataDirectory, journal: journal, began: self.began, seed: self.seed,
-            logLevel: self.logLevel, runsCounter: self.runsCounter)
+            logLevel: self.logLevel, runsCounter: self.runsCounter, checksReads: self.checksReads)
         let json = String(decoding: try JSONEncoder().encode(settings), as: UTF8.self)
         let process = try ChildProcess(self.programs.torture, ["node-with-clients", json], output: self.log)
         self.journals.append(journal)
@@ -124,12 +132,15 @@ actor TortureNode {
         return operations?.contains { $0.outcome == .acknowledged } ?? false
     }
 
+    /// The journal of the latest process, or `nil` if that process has no clients.
+    var currentJournal: String? { self.journals.last.flatMap { $0.hasSuffix(".\(self.starts).") ? $0 : nil } }
+
     /// Ends the clients in this node's process by restarting it without any.
     ///
     /// - Returns: The journals of all clients that this node's processes have had.
     func endClients() async throws -> [String] {
         self.mayHaveClients = false
-        if self.journals.last?.hasSuffix(".\(self.starts).") == true {
+        if self.currentJournal != nil {
             try await self.stop()
             try await self.start()
         }

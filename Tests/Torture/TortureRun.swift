@@ -21,6 +21,9 @@ struct TortureRun {
         var hasPlantedDefect: Bool
         /// The programs that create the cluster. If there are any, ``UpgradeScenario`` replaces the random faults.
         var released: Programs?
+
+        /// The release has no local reads or observers, and nodes with the planted defect return wrong rows forever.
+        var checksReads: Bool { self.released == nil && !self.hasPlantedDefect }
     }
 
     let settings: Settings
@@ -46,6 +49,7 @@ struct TortureRun {
             }
             for node in nodes { await node.form(with: nodes, self.run.clock.began, seed: settings.seed) }
             for node in nodes { await node.use(settings.released ?? .current) }
+            for node in nodes where settings.checksReads { await node.checkReads() }
             result = .success(try await self.perform(nodes, settings))
         } catch {
             result = .failure(error)
@@ -97,14 +101,21 @@ struct TortureRun {
             nodes: nodes, routes: self.routes, client: admin, run: self.run, isVerbose: settings.isVerbose,
             hasPlantedDefect: settings.hasPlantedDefect)
         let backups = settings.faults.contains(.damage) ? self.backupClient(nodes) : nil
+        let reads = settings.checksReads ? self.readScenario(nodes, logger) : nil
+        var readChecker: ReadChecker?
         var hostility: Hostility?
         var faults: [(at: Duration, fault: Fault)] = []
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { await admin.run() }
             group.addTask { await injector.restartExitedNodes() }
             defer { group.cancelAll() }
-            for workload in self.workloads { try await self.prepare(workload, nodes, logger) }
+            for workload in self.workloads { try await self.prepare(workload.database, workload.schema, nodes, logger) }
             try await self.waitForVoters(admin)
+            if let reads {
+                try await self.prepare(ReadClient.database, ReadClient.schema, nodes, logger)
+                group.addTask { try await reads.runRemoteClient(seed: settings.seed) }
+                await reads.waitForCopies()
+            }
             let plan = FaultPlan(
                 seed: settings.seed, nodes: settings.nodes, kinds: settings.faults, ways: settings.ways)
             let end = self.run.clock.now + settings.duration
@@ -143,6 +154,7 @@ struct TortureRun {
             }
             try Task.checkCancellation()
             let healed = self.run.clock.now
+            let endOfReads = try await reads?.endWrites()
             var acknowledged = 0
             for node in nodes {
                 for journal in try await node.endClients() {
@@ -153,9 +165,11 @@ struct TortureRun {
             for workload in self.workloads { try await self.finish(workload, nodes, logger) }
             printLine("The final reads ended \((self.run.clock.now - healed).text) after the last fault")
             await backups?.finish()
+            if let reads, let endOfReads { readChecker = try await reads.checker(endOfReads) }
             // With the defect, the copies never become equal.
             if settings.hasPlantedDefect { return }
-            await Convergence(nodes: nodes, databases: self.workloads.map(\.database), run: self.run).check()
+            let databases = self.workloads.map(\.database) + (reads == nil ? [] : [ReadClient.database])
+            await Convergence(nodes: nodes, databases: databases, run: self.run).check()
         }
         for node in nodes {
             do {
@@ -165,25 +179,28 @@ struct TortureRun {
             }
             for violation in await node.falseAlarms() { self.run.report(violation) }
         }
-        if settings.plantsLostWrites { for workload in self.workloads { workload.plantLostWrite() } }
+        if settings.plantsLostWrites {
+            for workload in self.workloads { workload.plantLostWrite() }
+            readChecker?.plantViolations()
+        }
         var fullDisks = 0
         for node in nodes { fullDisks += await node.fullDisks }
-        var report = await self.report(faults, fullDisks)
+        var report = await self.report(faults, fullDisks, readChecker)
         report.hostility = hostility
         (report.damages, report.notes, report.backups) = (injector.damages, injector.notes, self.run.backups)
         return report
     }
 
-    private func prepare(_ workload: any Workload, _ nodes: [TortureNode], _ logger: Logger) async throws {
+    private func prepare(_ database: String, _ schema: String, _ nodes: [TortureNode], _ logger: Logger) async throws {
         try await DqliteClient.withClient(
-            configuration: self.configuration(nodes, workload.database, .dqlite), logger: logger
+            configuration: self.configuration(nodes, database, .dqlite), logger: logger
         ) { client in
             // Retry until the cluster has a leader.
             let deadline = ContinuousClock.now + .seconds(60)
             while true {
                 do {
                     // Clients in the nodes' processes are already running, and must not see only a part of the schema.
-                    try await client.transact([workload.schema])
+                    try await client.transact([schema])
                     return
                 } catch {
                     if ContinuousClock.now > deadline { throw error }
@@ -231,6 +248,12 @@ struct TortureRun {
             file: self.directory.appending(path: "backup.db").path(percentEncoded: false))
     }
 
+    private func readScenario(_ nodes: [TortureNode], _ logger: Logger) -> ReadScenario {
+        ReadScenario(
+            nodes: nodes, configuration: self.configuration(nodes, ReadClient.database, .protobuf),
+            directory: self.directory, run: self.run, logger: logger)
+    }
+
     private func runHostileClient(_ nodes: [TortureNode], _ logger: Logger) async {
         try? await DqliteClient.withClient(
             configuration: self.configuration(nodes, HostileClient.database, .protobuf), logger: logger
@@ -269,11 +292,13 @@ struct TortureRun {
         }
     }
 
-    private func report(_ faults: [(at: Duration, fault: Fault)], _ fullDisks: Int) async -> Report {
+    private func report(_ faults: [(at: Duration, fault: Fault)], _ fullDisks: Int, _ reads: ReadChecker?) async
+        -> Report
+    {
         let workloads = self.workloads
-        let violations = await onOwnThread { workloads.flatMap { $0.check() } }
+        let violations = await onOwnThread { workloads.flatMap { $0.check() } + (reads?.check() ?? []) }
         return Report(
             violations: self.run.violations + violations, workloads: workloads, faults: faults,
-            acknowledgments: self.run.acknowledgments, errors: self.run.errors, fullDisks: fullDisks)
+            acknowledgments: self.run.acknowledgments, errors: self.run.errors, fullDisks: fullDisks, reads: reads)
     }
 }
