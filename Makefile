@@ -1,6 +1,6 @@
 # Each target installs the packages that it needs, or prints what to install. `make help` shows the text after `##`.
 .PHONY: help demo example service test test-long lint format generate check-schema simulate torture crash-test
-.PHONY: check-api compare-queries fuzz interop benchmark install install-c test-c
+.PHONY: check-api documentation compare-queries fuzz interop benchmark install install-c test-c
 
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
@@ -58,6 +58,10 @@ check-schema: ## Check that schema/ is compatible with the released protocol
 check-api: ## Check that the public API is compatible with the releases
 	@scripts/install-dependencies sqlite protobuf python
 	@scripts/check-api
+
+documentation: ## Build the API reference of Dqlite and DqliteClient in .build/documentation
+	@scripts/install-dependencies sqlite python
+	@scripts/documentation
 
 # SEEDS=N runs N random seeds. SECONDS=N runs as many as possible in that time. SEED=N runs one seed and prints a trace.
 simulate: ## Simulate clusters with faults (SEEDS=1000, SECONDS=N, or SEED=N)
