@@ -50,7 +50,8 @@ struct ReadChecker: Sendable {
         self.copies.map { copy in
             let events = self.events(of: copy)
             return "\(copy): \(events.count(where: \.isLocalRead)) local reads, "
-                + "\(events.count { $0.action == .write }) writes, \(events.count(where: \.isFailedCall)) failed calls; "
+                + "\(events.count { $0.action == .write }) writes, "
+                + "\(events.count(where: \.isFailedCall)) failed calls; "
                 + "observer: \(events.count(where: \.isResult)) results, "
                 + "\(events.count { $0.action == .cutOff }) times cut off"
         }
