@@ -1,16 +1,15 @@
 /// A live query: the current result of a closure, and a new one whenever a commit changes the rows that it reads.
 ///
 /// ```swift
-/// for try await titles in database.observe({ try await $0.values("SELECT title FROM book", as: String.self).collect() }) {
-///     print(titles)
-/// }
+/// let books = database.observe { try await $0.values("SELECT title FROM book", as: String.self).collect() }
+/// for try await titles in books { print(titles) }
 /// ```
 /// The closure runs only when the program asks for the next result, so a slow loop skips results. Each loop over this
 /// sequence begins with the current result, which includes every acknowledged write. Results never go backward.
 ///
 /// The sequence continues through changes of the leader. It throws the errors of the closure, and
-/// ``DqliteError/Code-swift.struct/noLeader`` if no node can confirm within the timeout that its data is current. It ends
-/// when the task is canceled or the client stops.
+/// ``DqliteError/Code-swift.struct/noLeader`` if no node can confirm within the timeout that its data is current. It
+/// ends when the task is canceled or the client stops.
 public struct DqliteObservation<Element>: AsyncSequence, Sendable {
     let client: DqliteClient
     let options: DqliteCallOptions

@@ -5,7 +5,7 @@ import Synchronization
 ///
 /// Each query receives all its rows before it returns.
 public final class DqliteSnapshot: DqliteQueryable {
-    /// What the closure has read.
+    /// The outcome of the queries of the closure.
     struct Summary {
         /// A hash of the queries and their rows. It does not depend on the order of the queries.
         var digest = 0

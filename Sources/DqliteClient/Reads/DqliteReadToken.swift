@@ -5,8 +5,8 @@
 /// // On any copy:
 /// let reader = database.reading(.local(after: DqliteReadToken(cookie)))
 /// ```
-/// The text has at most 20 digits. You need not sign it. A forged token, or one from another cluster, only makes the read
-/// wait for the leader's confirmation.
+/// The text has at most 20 digits. You need not sign it. A forged token, or one from another cluster, only makes the
+/// read wait for the leader's confirmation.
 public struct DqliteReadToken: Hashable, Comparable, Sendable, LosslessStringConvertible, Codable {
     let index: UInt64
 
