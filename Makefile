@@ -34,7 +34,7 @@ test: ## Build everything and run all tests
 	@scripts/test
 
 test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=30)
-	@scripts/install-dependencies sqlite protobuf python c-dqlite go-dqlite micromamba
+	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite micromamba
 	@scripts/test-long $(or $(MINUTES),30)
 
 lint: ## Check formatting and prose, and run the linters for other languages
