@@ -26,12 +26,35 @@ struct DatabaseOptions: ParsableArguments {
     }
 }
 
-/// The options of commands that contact a running cluster.
-struct ClusterOptions: ParsableArguments {
-    @Option(help: "Addresses of one or more nodes of the cluster, as HOST:PORT[,HOST:PORT…].")
-    var members: [Addresses]
+/// The options of commands that always contact a running cluster.
+typealias ClusterOptions = ClusterFlags<RequiredMembers>
+
+/// The way in which a command declares `--members`.
+protocol MembersOption: Sendable {
+    static var option: Option<[Addresses]> { get }
+}
+
+enum RequiredMembers: MembersOption {
+    static var option: Option<[Addresses]> {
+        Option(help: "Addresses of one or more nodes of the cluster, as HOST:PORT[,HOST:PORT…].")
+    }
+}
+
+/// The declaration for commands that can use a data directory instead of a cluster.
+enum OptionalMembers: MembersOption {
+    static var option: Option<[Addresses]> {
+        Option(
+            wrappedValue: [], help: "Addresses of one or more nodes of a running cluster, as HOST:PORT[,HOST:PORT…].")
+    }
+}
+
+/// The flags with which a command reaches a running cluster.
+struct ClusterFlags<Members: MembersOption>: ParsableArguments {
+    @Option var members: [Addresses]
 
     @OptionGroup(title: "TLS (or DQLITE_TLS_CERTIFICATE and so on)") var tls: SettingFlags<TLSSettings>
+
+    init() { self._members = Members.option }
 
     /// Returns the settings for connections to the cluster.
     func connection() throws -> DqliteConnectionConfiguration {
@@ -40,11 +63,18 @@ struct ClusterOptions: ParsableArguments {
         return configuration
     }
 
-    /// Opens a session with the leader for the duration of `body`. Only a write creates the database.
-    ///
-    /// - Throws: ``DatabaseFailure`` instead of `DqliteError`, so that the program prints the node's message.
+    /// Opens a session with the leader for the duration of `body`.
     func withConnection<Value: Sendable>(
         to database: String = "main", _ body: (DqliteConnection) async throws -> Value
+    ) async throws -> Value {
+        try await self.withClient(of: database) { client in try await client.withConnection { try await body($0) } }
+    }
+
+    /// Runs a client for the duration of `body`. Only a write creates the database.
+    ///
+    /// - Throws: ``DatabaseFailure`` instead of `DqliteError`, so that the program prints the node's message.
+    func withClient<Value: Sendable>(
+        of database: String, _ body: (DqliteClient) async throws -> Value
     ) async throws -> Value {
         var logger = Logger(label: "dqlite") { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = .notice
@@ -52,8 +82,8 @@ struct ClusterOptions: ParsableArguments {
         let connection = try self.connection()
         (configuration.connection, configuration.findsForwardedLeader) = (connection, true)
         do {
-            return try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
-                try await client.withConnection { try await body($0) }
+            return try await DqliteClient.withClient(configuration: configuration, logger: logger) {
+                try await body($0)
             }
         } catch let error as DqliteError {
             guard error.code == .noLeader else { throw DatabaseFailure(error: error) }

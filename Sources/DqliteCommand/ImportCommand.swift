@@ -18,16 +18,13 @@ struct ImportCommand: AsyncParsableCommand {
             The database is checked first, and no file is created next to it. If the command fails, nothing changes.
             """)
 
-    @Option(help: "Addresses of one or more nodes of a running cluster, as HOST:PORT[,HOST:PORT…].")
-    var members: [Addresses] = []
+    @OptionGroup var cluster: ClusterFlags<OptionalMembers>
 
     @Flag(help: "With --members: replace all data of the database if it exists.")
     var replace = false
 
     @Option(help: "The directory for a new node's data. It must not exist, or contain only imported databases.")
     var dataDir: String?
-
-    @OptionGroup(title: "TLS (or DQLITE_TLS_CERTIFICATE and so on)") var tls: SettingFlags<TLSSettings>
 
     @Argument(help: "The name of the database.")
     var name: String
@@ -36,10 +33,10 @@ struct ImportCommand: AsyncParsableCommand {
     var file: String
 
     func validate() throws {
-        guard self.members.isEmpty != (self.dataDir == nil) else {
+        guard self.cluster.members.isEmpty != (self.dataDir == nil) else {
             throw ValidationError("Specify either --members for a running cluster, or --data-dir for a new node.")
         }
-        if self.replace, self.members.isEmpty { throw ValidationError("--replace needs --members.") }
+        if self.replace, self.cluster.members.isEmpty { throw ValidationError("--replace needs --members.") }
     }
 
     func run() async throws {
@@ -48,12 +45,10 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     private func send() async throws {
-        var cluster = ClusterOptions()
-        (cluster.members, cluster.tls) = (self.members, self.tls)
         let line = ProgressLine("Finding the leader")
         do {
             defer { line.end() }
-            try await cluster.withLeader { leader throws(DqliteError) in
+            try await self.cluster.withLeader { leader throws(DqliteError) in
                 try await leader.importDatabase(
                     self.name, from: self.file, replacing: self.replace, timeout: .seconds(86_400)
                 ) { done, total in

@@ -15,13 +15,10 @@ struct VerifyCommand: AsyncParsableCommand {
     @Option(help: "The directory of a stopped node's data.", completion: .directory)
     var dataDir: String?
 
-    @Option(help: "Addresses of one or more nodes of a running cluster, as HOST:PORT[,HOST:PORT…].")
-    var members: [Addresses] = []
-
-    @OptionGroup(title: "TLS (or DQLITE_TLS_CERTIFICATE and so on)") var tls: SettingFlags<TLSSettings>
+    @OptionGroup var cluster: ClusterFlags<OptionalMembers>
 
     func validate() throws {
-        guard (self.dataDir == nil) != self.members.isEmpty else {
+        guard (self.dataDir == nil) != self.cluster.members.isEmpty else {
             throw ValidationError("give either --data-dir or --members")
         }
     }
@@ -31,7 +28,7 @@ struct VerifyCommand: AsyncParsableCommand {
         let line = ProgressLine("Waiting for the members to read their files")
         defer { line.end() }
         let result = try await ClusterVerification(
-            members: self.members.flatMap(\.list).map(\.description), tls: try self.tls.configuration())
+            members: self.cluster.members.flatMap(\.list).map(\.description), tls: try self.cluster.tls.configuration())
         line.end()
         for problem in result.problems { print(problem) }
         guard result.problems.isEmpty else { throw ExitCode.failure }

@@ -2,15 +2,7 @@ import ArgumentParser
 import DqliteClient
 import Logging
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
-
-extension ClusterOptions {
+extension ClusterFlags {
     /// Runs `body`, and turns its `DqliteError` into a message for the terminal.
     func withCluster<Value>(_ body: (DqliteCluster) async throws -> Value) async throws -> Value {
         let logger = Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() }
@@ -50,13 +42,4 @@ struct Refusal: Error, CustomStringConvertible {
 enum StatusFormat: String, ExpressibleByArgument, CaseIterable {
     case table
     case json
-}
-
-/// Writes text to standard output immediately.
-func show(_ text: String) throws {
-    print(text, terminator: "")
-    if fflush(nil) == 0 { return }
-    // A reader such as `head` has all that it wants.
-    if errno == EPIPE { throw ExitCode.success }
-    throw Refusal("cannot write the output: \(String(cString: strerror(errno)))")
 }

@@ -50,7 +50,7 @@ struct DatabaseCommand: ParsableCommand {
     }
 }
 
-extension ClusterOptions {
+extension ClusterFlags {
     /// Opens no database, for which the client may lack the permission. Throws an error if the addresses belong to
     /// several clusters, of which a client would choose any.
     func withLeader<Value>(_ body: (DqliteConnection) async throws(DqliteError) -> Value) async throws

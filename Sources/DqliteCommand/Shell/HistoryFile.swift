@@ -41,5 +41,5 @@ struct HistoryFile {
     }
 
     /// Adds a line immediately, so that shells that run at the same time keep each other's lines.
-    func append(_ line: String) { try? StandardStreams.output(Array((line + "\n").utf8), to: self.descriptor) }
+    func append(_ line: String) { _ = try? StandardStreams.output(Array((line + "\n").utf8), to: self.descriptor) }
 }

@@ -92,7 +92,7 @@ struct LineEditor: Sendable {
     }
 
     private static func readPlainLine(prompt: String) -> Input {
-        try? StandardStreams.output(Array(prompt.utf8))
+        _ = try? StandardStreams.output(Array(prompt.utf8))
         var line: [UInt8] = []
         while true {
             switch Keyboard.next() {

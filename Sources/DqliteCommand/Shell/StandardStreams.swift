@@ -1,3 +1,4 @@
+import ArgumentParser
 import Dispatch
 
 #if canImport(Glibc)
@@ -25,23 +26,33 @@ enum StandardStreams {
         return try result.get()
     }
 
-    /// Writes to standard output. A reader that has closed its pipe, such as `head`, does not stop the script.
-    static func output(_ bytes: [UInt8], to descriptor: CInt = STDOUT_FILENO) throws(ScriptFailure) {
+    /// Writes to standard output.
+    ///
+    /// - Returns: `false` if the reader has closed its pipe, as `head` does. This is no error, so a script continues.
+    @discardableResult
+    static func output(_ bytes: [UInt8], to descriptor: CInt = STDOUT_FILENO) throws(ScriptFailure) -> Bool {
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
             if count >= 0 {
                 rest.removeFirst(count)
             } else if errno == EPIPE {
-                return
+                return false
             } else if let reason = self.failure(of: descriptor, awaiting: POLLOUT) {
                 throw ScriptFailure("cannot write the output: \(reason)")
             }
         }
+        return true
+    }
+
+    /// Whether the reader of standard output has closed its pipe or its terminal.
+    static var isOutputClosed: Bool {
+        var request = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
+        return poll(&request, 1, 0) > 0 && request.revents & Int16(POLLERR | POLLHUP) != 0
     }
 
     /// Writes a line to standard error.
-    static func report(_ line: String) { try? self.output(Array((line + "\n").utf8), to: STDERR_FILENO) }
+    static func report(_ line: String) { _ = try? self.output(Array((line + "\n").utf8), to: STDERR_FILENO) }
 
     /// Runs `body` on another thread, so that the client's tasks continue while it waits.
     static func blocking<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
@@ -57,4 +68,9 @@ enum StandardStreams {
         _ = poll(&request, 1, -1)
         return nil
     }
+}
+
+/// Writes text to standard output immediately. Ends the command successfully if the reader has closed its pipe.
+func show(_ text: String) throws {
+    guard try StandardStreams.output(Array(text.utf8)) else { throw ExitCode.success }
 }
