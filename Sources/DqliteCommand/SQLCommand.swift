@@ -15,6 +15,8 @@ struct SQLCommand: AsyncParsableCommand {
 
             A script must be UTF-8, and must end its transactions. It stops at the first error. Earlier statements \
             remain committed, unless they belong to a transaction that you have started with BEGIN.
+
+            With --watch, an empty line follows each result, except in JSON, which has one line for each result.
             """)
 
     @OptionGroup var database: DatabaseOptions
@@ -35,6 +37,9 @@ struct SQLCommand: AsyncParsableCommand {
             """)
     var splitTransactions = false
 
+    @Flag(help: "Print the result of one query, and each new result, until you press Ctrl-C.")
+    var watch = false
+
     var formatter: CellFormatter {
         let isTerminal = Terminal.isOutput
         return CellFormatter(
@@ -43,9 +48,17 @@ struct SQLCommand: AsyncParsableCommand {
 
     func validate() throws {
         if self.raw, self.format != .csv { throw ValidationError("--raw needs --format csv") }
+        if self.watch, self.sql == nil { throw ValidationError("--watch needs a query after the name of the database") }
+        if self.watch, self.splitTransactions {
+            throw ValidationError("--watch cannot be used with --split-transactions")
+        }
     }
 
     func run() async throws {
+        if self.watch, let sql = self.sql {
+            let watch = try QueryWatch(Self.bytes(ofArgument: sql), formatter: self.formatter)
+            return try await self.database.cluster.withClient(of: self.database.name) { try await watch.run(with: $0) }
+        }
         if self.sql == nil, Keyboard.isPresent, Terminal.isOutput {
             var shell = Shell(self)
             return try await shell.run()
@@ -80,14 +93,18 @@ struct SQLCommand: AsyncParsableCommand {
         }
     }
 
-    private static func run(argument sql: String, with runner: ScriptRunner) async throws {
-        // Swift has replaced invalid UTF-8 in the arguments, so look for the original bytes.
+    /// Returns the original bytes of an argument, in which Swift has replaced invalid UTF-8.
+    private static func bytes(ofArgument sql: String) -> [UInt8] {
         let arguments = (0..<Int(CommandLine.argc)).compactMap { CommandLine.unsafeArgv[$0] }.map { start in
             (0...).prefix { start[$0] != 0 }.map { UInt8(truncatingIfNeeded: start[$0]) }
         }
         let bytes = arguments.last { String(decoding: $0, as: UTF8.self).utf8.elementsEqual(sql.utf8) }
+        return bytes ?? Array(sql.utf8)
+    }
+
+    private static func run(argument sql: String, with runner: ScriptRunner) async throws {
         do throws(ScriptFailure) {
-            try await runner.run(bytes ?? Array(sql.utf8), isLast: true)
+            try await runner.run(self.bytes(ofArgument: sql), isLast: true)
         } catch var failure {
             if !sql.utf8.contains(UInt8(ascii: "\n")) { failure.location = nil }
             throw failure

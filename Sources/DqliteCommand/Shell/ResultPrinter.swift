@@ -9,6 +9,7 @@ struct ResultPrinter {
 
     private let formatter: CellFormatter
     private let names: [[UInt8]]
+    private let rowSeparator: String
     private var output: [UInt8] = []
     private var hasRows = false
     /// The header and the first rows of a table, until it has widths.
@@ -16,7 +17,9 @@ struct ResultPrinter {
     private var heldSize = 0
     private var widths: [Int]?
 
-    init(columns: [String], formatter: CellFormatter) {
+    /// - Parameter breaksJSON: Whether each row of JSON has its own line.
+    init(columns: [String], formatter: CellFormatter, breaksJSON: Bool = true) {
+        self.rowSeparator = breaksJSON ? ",\n" : ","
         self.formatter = formatter
         self.names = (formatter.format == .json ? Self.unique(columns) : columns).map { formatter.text(Array($0.utf8)) }
         if formatter.format == .json { self.output += "[".utf8 } else { self.add(self.names) }
@@ -46,7 +49,7 @@ struct ResultPrinter {
             self.output += cells.joined(separator: (self.formatter.format == .csv ? "," : "\t").utf8)
             self.output += "\n".utf8
         case .json:
-            self.output += (self.hasRows ? ",\n{" : "{").utf8
+            self.output += (self.hasRows ? self.rowSeparator + "{" : "{").utf8
             self.output += zip(self.names, cells).map { $0 + [UInt8(ascii: ":")] + $1 }.joined(separator: ",".utf8)
             self.output += "}".utf8
         case .table:
