@@ -1,7 +1,7 @@
 // A web service that stores bookmarks in a replicated database inside its own process. README.md shows parts of it.
 //
 // Without settings, it runs alone and keeps its data in `data`. To run three copies, set `DQLITE_MEMBERS`,
-// `DQLITE_ADDRESS`, `DQLITE_DATA`, and `PORT` for each, as `failover` does.
+// `DQLITE_ADDRESS`, `DQLITE_DATA`, and `PORT` for each, as `copies.py` does.
 
 import Dqlite
 import Foundation
@@ -25,10 +25,14 @@ extension Bookmark: ResponseEncodable {}
 
 func routes(_ database: DqliteDatabase) -> Router<BasicRequestContext> {
     let router = Router()
+    router.add(middleware: ReadTokenCookie(database: database))
+    addPage(to: router, database)
     router.get("health") { _, _ -> HTTPResponse.Status in await database.isReady ? .ok : .serviceUnavailable }
     router.get("leading") { _, _ in "\(database.status?.isServing ?? false)" }
-    router.get("bookmarks") { _, _ in
-        try await database.recentBookmarks(count: 20).collect()
+    // Reads this copy's own data, which lags by at most a second and has the client's own writes.
+    router.get("bookmarks") { request, _ in
+        let local = database.reading(.local(after: ReadTokenCookie.token(of: request)))
+        return try await local.recentBookmarks(count: 20).collect()
     }
     router.get("bookmarks/:id") { _, context in
         let id = try context.parameters.require("id", as: Int.self)
