@@ -18,7 +18,7 @@ example: ## Run a program with typed queries while the leaders of its cluster fa
 	@scripts/example
 
 service: ## Run three copies of a web service, and kill their leaders under HTTP load
-	@scripts/install-dependencies sqlite
+	@scripts/install-dependencies sqlite browser
 	@scripts/service
 
 # DESTDIR is optional. PROGRAM=PATH installs a program that is already built.
@@ -34,7 +34,7 @@ test: ## Build everything and run all tests
 	@scripts/test
 
 test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=30)
-	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite micromamba
+	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite micromamba browser
 	@scripts/test-long $(or $(MINUTES),30)
 
 lint: ## Check formatting and prose, and run the linters for other languages
