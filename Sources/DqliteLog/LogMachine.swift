@@ -92,6 +92,7 @@ struct LogMachine: Sendable {
     private var queue: [Item] = []
     private var queuedSize = 0
     private var retiring: [UInt64] = []
+    private var hasJustRetired = false
     private var spare = Spare.none
     private var cannotPrepareAhead = false
     private var currentAction: Action?
@@ -314,13 +315,23 @@ struct LogMachine: Sendable {
         return self.currentAction
     }
 
+    /// Whether the last record is the mark with which the log closes. The log finishes its removals before that.
+    private var isClosing: Bool {
+        if case .record(let pending) = self.queue.last, case .mark = pending.record.effect { true } else { false }
+    }
+
     private mutating func chooseAction() -> Action? {
         if case .requested(let size, let ahead) = self.spare {
             self.spare = .preparing(size: size, ahead: ahead)
             return .prepareSpare(size: size)
         }
         if self.manifestIsOutdated { return .saveManifest(self.manifest) }
-        if let number = self.retiring.first { return .retire(number) }
+        // Removing gigabytes takes seconds, so removals and writes take turns.
+        let hasRetired = exchange(&self.hasJustRetired, with: false)
+        if let number = self.retiring.first, self.queue.isEmpty || !hasRetired || self.isClosing {
+            self.hasJustRetired = true
+            return .retire(number)
+        }
         if case .none = self.spare, !self.cannotPrepareAhead, let last = self.segments.last, last.end > last.size / 2 {
             self.spare = .preparing(size: self.configuration.segmentSize, ahead: true)
             return .prepareSpare(size: self.configuration.segmentSize)

@@ -21,6 +21,24 @@ import Testing
         try log.checkRunning()
     }
 
+    @Test func removingManySegmentsDoesNotDelayEntries() throws {
+        let disk = SimulatedDisk(seed: 1)
+        var log = try Harness(disk: disk, configuration: Harness.small())
+        for _ in 0..<200 {
+            try log.append([1000])
+            log.run()
+        }
+        _ = log.machine.truncateHead(LogRetention(checkpoints: LogIndex(200), holders: [:]))
+        try log.append([10])
+        while log.machine.durableIndex < LogIndex(201) {
+            let continues = log.step()
+            try #require(continues)
+        }
+        #expect(disk.retired.count <= 2)
+        log.run()
+        #expect(disk.retired.count > 20)
+    }
+
     @Test func fullQueueRejectsEntries() throws {
         var log = try Harness(disk: SimulatedDisk(seed: 1), configuration: Harness.small(32768))
         for _ in 0..<3 { try log.append([5000]) }
