@@ -275,6 +275,10 @@ extension Plan {
     /// Disables all faults and administrative operations, and lets clients wait until a response can arrive.
     mutating func disableFaults() {
         self.requestTimeout = .seconds(4)...(.seconds(4))
+        // Raft keeps a leader only if a round trip is much shorter than the election timeout.
+        let timeout = self.raft.tickInterval * self.raft.electionTicks
+        let longest = min(self.network.delay.upperBound, .microseconds(Int(timeout / .microseconds(4))))
+        self.network.delay = min(self.network.delay.lowerBound, longest)...longest
         self.network.loss = 0
         self.network.duplication = 0
         self.network.lateness = 0
