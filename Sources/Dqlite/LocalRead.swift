@@ -27,8 +27,8 @@ struct LocalRead: ImmediateRead {
 
     static func columns(named names: [String]) -> AnyObject { DqliteColumns(names: names) }
 
-    func copy(_ rows: UnsafeRawBufferPointer, columns: AnyObject) -> RowMemory {
+    func copy(_ rows: UnsafeRawBufferPointer, columns: AnyObject) -> AnyObject {
         // The engine passes an object that `columns(named:)` has returned.
-        RowMemory(columns: unsafeDowncast(columns, to: DqliteColumns.self), rows: rows)
+        RowMemory(columns: unsafeDowncast(columns, to: DqliteColumns.self), rows: rows).object
     }
 }

@@ -77,7 +77,8 @@ final class LocalTransport: LinkTransport {
         else { return nil }
         return session.read(
             LocalRead(query: query, sizeLimit: self.limits.maximumRowSize), staleness: freshness?.maximumLag,
-            minimumIndex: freshness?.minimumIndex ?? 0)
+            minimumIndex: freshness?.minimumIndex ?? 0
+        ).map { RowMemory(object: $0) }
     }
 
     func submit(_ request: OutgoingRequest, reply: Reply) {

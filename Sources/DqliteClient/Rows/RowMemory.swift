@@ -41,6 +41,12 @@ package struct RowMemory: @unchecked Sendable {
         }
     }
 
+    /// The memory as an object, for code that does not know this type.
+    package var object: AnyObject { self.buffer }
+
+    /// Restores the memory from its ``object``.
+    package init(object: AnyObject) { self.buffer = unsafeDowncast(object, to: ManagedBuffer<Header, UInt64>.self) }
+
     var columns: DqliteColumns { self.buffer.withUnsafeMutablePointerToHeader { $0.pointee.columns } }
     var columnCount: Int { self.buffer.withUnsafeMutablePointerToHeader { $0.pointee.columnCount } }
     var encoding: WireEncoding? { self.buffer.withUnsafeMutablePointerToHeader { $0.pointee.encoding } }

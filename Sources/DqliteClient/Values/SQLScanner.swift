@@ -29,7 +29,18 @@ package struct SQLScanner: Hashable, Sendable {
     package var isInLineComment: Bool { self.place == .lineComment }
 
     mutating func scan(_ text: String) {
-        for byte in text.utf8 { self.scan(byte) }
+        var text = text
+        text.withUTF8 { bytes in
+            for byte in bytes {
+                // Letters and spaces in a statement change nothing.
+                let isPlain = (byte | 0x20) &- UInt8(ascii: "a") < 26 || byte == UInt8(ascii: " ")
+                if isPlain, case .code = self.place, !self.isAfterSemicolon {
+                    self.last = byte
+                } else {
+                    self.scan(byte)
+                }
+            }
+        }
     }
 
     package mutating func scan(_ byte: UInt8) {

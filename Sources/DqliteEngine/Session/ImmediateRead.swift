@@ -32,6 +32,16 @@ extension EngineSession {
     ///   - isCurrent: Whether this node's data is known to be recent enough, so that the node needs no lease.
     /// - Returns: The result, or `nil` if the query has to run in another way.
     public func run<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> Read.Rows? {
+        self.runInline(read, isCurrent: isCurrent)
+    }
+
+    /// Does the same for a known type of result, which saves several lookups of generic types in each call.
+    package func read<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> AnyObject? where Read.Rows == AnyObject {
+        self.runInline(read, isCurrent: isCurrent)
+    }
+
+    @inline(__always)
+    private func runInline<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> Read.Rows? {
         self.database.readImmediately(isCurrent: isCurrent) { reader in
             read.withSQL { reader.statements.statement(for: $0) }
         } run: { reader, statement in

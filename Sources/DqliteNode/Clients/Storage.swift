@@ -18,7 +18,7 @@ package protocol StorageSession: AnyObject, Sendable {
     func run(
         _ kind: RequestKind, revision: UInt8, request: any RequestBytes, context: RequestContext, sink: any ResponseSink
     )
-    func run<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> Read.Rows?
+    func read<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> AnyObject? where Read.Rows == AnyObject
     func run(
         _ kind: RequestKind, revision: UInt8, request: UnsafeRawBufferPointer, sizeLimit: Int, isCurrent: Bool,
         write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void

@@ -81,13 +81,14 @@ package final class ClientSession: Sendable {
     /// - Parameters:
     ///   - staleness: How old the data may be, or `nil` if the node must hold the leader's lease.
     ///   - minimumIndex: An entry that the read must see.
-    package func read<Read: ImmediateRead>(_ read: Read, staleness: Duration?, minimumIndex: UInt64) -> Read.Rows? {
-        let start = NIODeadline.now()
+    package func read<Read: ImmediateRead>(_ read: Read, staleness: Duration?, minimumIndex: UInt64) -> AnyObject?
+    where Read.Rows == AnyObject {
+        let start = self.caller.node.metrics.countsRequests ? NIODeadline.now() : nil
         if let staleness, !self.caller.node.cluster.isFresh(within: staleness, including: LogIndex(minimumIndex)) {
             return nil
         }
-        guard let rows = self.storage.run(read, isCurrent: staleness != nil) else { return nil }
-        self.caller.finished(.querySQL, since: start, failed: false)
+        guard let rows = self.storage.read(read, isCurrent: staleness != nil) else { return nil }
+        if let start { self.caller.finished(.querySQL, since: start, failed: false) }
         return rows
     }
 

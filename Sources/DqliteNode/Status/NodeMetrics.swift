@@ -48,9 +48,14 @@ final class NodeMetrics: Sendable {
     let requests = Dictionary(uniqueKeysWithValues: RequestKind.allCases.map { ($0, Requests($0)) })
 
     private let keepsDurations: Bool
+    /// Whether anything can read the figures of requests. If not, the shortest reads save the time for them.
+    let countsRequests: Bool
 
     /// - Parameter keepsDurations: Whether to fill the buckets, which only `/metrics` reads.
-    init(keepsDurations: Bool = false) { self.keepsDurations = keepsDurations }
+    init(keepsDurations: Bool = false) {
+        self.keepsDurations = keepsDurations
+        self.countsRequests = keepsDurations || !(MetricsSystem.factory is NOOPMetricsHandler)
+    }
 
     func connectionAccepted() { self.accepted.increment() }
 
@@ -61,7 +66,7 @@ final class NodeMetrics: Sendable {
 
     /// - Parameter kind: The kind of the request, or `nil` if the node does not know it.
     func requestFinished(_ kind: RequestKind?, since start: NIODeadline, failed: Bool) {
-        guard let requests = kind.flatMap({ self.requests[$0] }) else { return }
+        guard self.countsRequests, let requests = kind.flatMap({ self.requests[$0] }) else { return }
         let nanoseconds = (NIODeadline.now() - start).nanoseconds
         requests.count.increment()
         if failed { requests.failures.increment() }

@@ -110,7 +110,7 @@ final class FakeSession: StorageSession {
         }
     }
 
-    func run<Read: ImmediateRead>(_: Read, isCurrent _: Bool) -> Read.Rows? { nil }
+    func read<Read: ImmediateRead>(_: Read, isCurrent _: Bool) -> AnyObject? where Read.Rows == AnyObject { nil }
     func run(
         _: RequestKind, revision _: UInt8, request _: UnsafeRawBufferPointer, sizeLimit _: Int, isCurrent _: Bool,
         write _: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
