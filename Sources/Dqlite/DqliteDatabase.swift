@@ -298,7 +298,9 @@ extension DqliteDatabase: DqliteQueryable {
         guard !hasEnded else { return }
         throw DqliteError(
             Task.isCancelled ? .cancelled : .noLeader,
-            message: "the migrations are not applied yet; they need run() and a leader", file: file, line: line)
+            message:
+                "the migrations are not applied yet; they need run(), a leader, and a copy that has joined its cluster",
+            file: file, line: line)
     }
 
     public func query(

@@ -67,10 +67,11 @@ final class Turns: Sendable {
             state.taken -= 1
             share?.taken.wrappingSubtract(1, ordering: .relaxed)
             while state.waiting.first?.completion.isOver == true { state.waiting.removeFirst() }
-            for index in state.waiting.indices where self.grant(to: state.waiting[index].share, &state.taken) {
-                return state.waiting.remove(at: index).completion
-            }
-            return nil
+            // A loop over `indices` would keep a second reference to the queue, so that the removal would copy it.
+            var taken = state.taken
+            let index = state.waiting.firstIndex { self.grant(to: $0.share, &taken) }
+            state.taken = taken
+            return index.map { state.waiting.remove(at: $0).completion }
         }
         next?.complete(.success(()))
     }
