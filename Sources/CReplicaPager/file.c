@@ -160,7 +160,8 @@ int rp_file_open(rp_file *file, const char *path, const rp_file_calls *calls) {
     file->path = strdup(path);
     if (file->path == NULL) return SQLITE_NOMEM;
     int rc = open_file(file, 0);
-    return rc == SQLITE_NOTFOUND ? SQLITE_OK : rc;
+    // A full disk can leave a file without a page. It must not keep the node from starting, so treat it as missing.
+    return rc == SQLITE_NOTFOUND || (rc == SQLITE_FULL && rp_take_disk_full()) ? SQLITE_OK : rc;
 }
 
 void rp_file_close(rp_file *file) {

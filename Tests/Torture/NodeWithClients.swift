@@ -123,7 +123,8 @@ struct NodeWithClients: AsyncParsableCommand {
         var clients: [Client]
 
         func run() async throws {
-            while self.node.status == nil { await pause(.milliseconds(10)) }
+            // If the node cannot start, this task is canceled, and the process must end.
+            while self.node.status == nil { try await Task.sleep(for: .milliseconds(10)) }
             printLine("READY with \(self.clients.count) clients")
             await withGracefulShutdownHandler {
                 await withTaskGroup(of: Void.self) { group in
