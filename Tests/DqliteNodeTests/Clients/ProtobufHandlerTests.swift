@@ -16,6 +16,7 @@ struct ProtobufHandlerTests {
     private static var database: Response.Body {
         var response = DatabaseResponse()
         (response.heartbeatIntervalMilliseconds, response.sharesConnections) = (500, true)
+        response.servesLocalReads = true
         return .database(response)
     }
 
