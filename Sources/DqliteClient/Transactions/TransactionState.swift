@@ -13,6 +13,8 @@ final class TransactionState: Sendable {
         var running = 0
         /// Whether part of the transaction may be committed although the node has not confirmed the client's COMMIT.
         var isInDoubt = false
+        /// Whether the latest statement began while another one was in flight. Their tasks can resume in any order.
+        var hasOverlapped = false
         /// The number of savepoints that nested transactions have created.
         var savepoints = 0
         /// The results that may not have arrived completely.
@@ -55,6 +57,7 @@ final class TransactionState: Sendable {
         let commits = query.isReadOnly == nil && SQLScanner.mayCommit(query.sql)
         let rejection = self.state.withLock { state -> DqliteError? in
             if let rejection = self.rejection(state) { return rejection }
+            state.hasOverlapped = state.running > 0
             state.running += 1
             if commits { state.isInDoubt = true }
             return nil
@@ -125,7 +128,7 @@ final class TransactionState: Sendable {
             if state.failure == nil { state.failure = error }
             // The dqlite encoding cannot mark a request as part of a transaction. If the transaction has ended, the
             // node commits statements in flight separately.
-            if self.encoding == .dqlite, state.running > 0 { state.isInDoubt = true }
+            if self.encoding == .dqlite, state.running > 0 || state.hasOverlapped { state.isInDoubt = true }
         }
     }
 
