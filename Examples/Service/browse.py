@@ -35,7 +35,8 @@ def open_browser(profile: str) -> Any:
         "window-size=900,800", f"user-data-dir={profile}",
     ]:
         options.add_argument(f"--{flag}")
-    return webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options)
+    driver = shutil.which("chromedriver") or sys.exit("error: chromedriver is not installed")
+    return webdriver.Chrome(service=Service(driver), options=options)
 
 
 class Page:
