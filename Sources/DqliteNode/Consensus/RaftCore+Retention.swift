@@ -47,7 +47,8 @@ extension RaftCore {
             self.actions.notices.append(.writesSlowed)
         }
         let dropped = truncation.dropped.filter { $0 != .follower(self.raft.id) }
-        guard !dropped.isEmpty else { return }
+        // A member that has just failed holds entries until the member timeout, so each truncation drops it again.
+        guard exchange(&self.droppedHolders, with: dropped) != dropped, !dropped.isEmpty else { return }
         for case .snapshot(let number) in dropped {
             // The log no longer has the entries that follow the snapshot.
             self.streams[number] = nil

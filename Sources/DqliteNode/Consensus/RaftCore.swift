@@ -202,6 +202,8 @@ package struct RaftCore: Sendable {
     private(set) var shortage = SpaceShortage()
     /// The start indexes of the snapshots that are being sent.
     var streams: [UInt64: LogIndex] = [:]
+    /// The holders that the last truncation has dropped.
+    var droppedHolders: [LogRetention.Holder] = []
 
     package init(raft: Raft, settings: Settings, now: MonotonicInstant) {
         self.raft = raft
@@ -454,8 +456,9 @@ package struct RaftCore: Sendable {
             self.actions.notices.append(.logStalled)
         }
         // Step down, so that waiting clients get a response. The outcome of their writes is unknown.
-        if let first = self.proposals.first,
-            now - first.start > self.settings.commitTimeout + .seconds(first.size) / Self.slowestLink
+        // A small entry is synced together with the large ones after it.
+        if let first = self.proposals.first, let size = self.proposals.lazy.map(\.size).max(),
+            now - first.start > self.settings.commitTimeout + .seconds(size) / Self.slowestLink
         {
             self.actions.notices.append(.commitTimedOut(first.index))
             self.raft.resign()

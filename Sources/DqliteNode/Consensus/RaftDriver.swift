@@ -425,9 +425,10 @@ extension Logger {
         case .writesSlowed:
             self.warning("Log size limit reached; slowing down writes until a lagging member has caught up")
         case .logLimitReached(let dropped, let size):
+            let members = dropped.map { if case .follower(let id) = $0 { "\(id)" } else { "a snapshot's receiver" } }
             self.warning(
                 "Log size limit reached; lagging members will need a snapshot",
-                metadata: ["dqlite.members": "\(dropped)", "dqlite.log.bytes": "\(size)"])
+                metadata: ["dqlite.members": "\(members.joined(separator: ", "))", "dqlite.log.bytes": "\(size)"])
         case .restored(let id, let address):
             self.warning(
                 """

@@ -51,6 +51,40 @@ import Testing
         #expect(node.run(seconds: 4) == [])
     }
 
+    @Test func leaderStaysUntilAnotherVoterKeepsUp() throws {
+        let node = self.leader()
+        (node.syncs, node.received) = (false, node.core.raft.lastIndex)
+        for _ in 0..<8 { try node.propose() }
+        for _ in 0..<4 {
+            #expect(node.run(seconds: 2) == [])
+            node.received = node.received?.next
+        }
+        node.received = nil
+        #expect(node.run(ticks: 35) == ["logStalled"])
+    }
+
+    @Test func leaderWhoseDiskHangsUnderLoadHandsOver() throws {
+        let node = self.leader()
+        node.syncs = false
+        var notices: [String] = []
+        for _ in 0..<40 where notices.isEmpty {
+            // The others are never up to date.
+            node.received = node.core.raft.lastIndex
+            try node.propose()
+            notices += node.run(ticks: 1)
+        }
+        #expect(notices == ["logStalled"])
+    }
+
+    @Test func smallWriteGetsTheTimeOfLargeOneAfterIt() throws {
+        let node = self.leader()
+        node.received = node.core.raft.lastIndex
+        try node.propose()
+        try node.propose(size: 1 << 20)
+        #expect(node.run(seconds: 8) == [])
+        #expect(node.run(seconds: 2).first == "commitTimedOut(3)")
+    }
+
     @Test func eachCommitCountsAsProgress() throws {
         let node = self.leader()
         node.received = node.core.raft.lastIndex
@@ -102,6 +136,16 @@ import Testing
         #expect(node.retention?.exempt == [.follower(NodeID(2))])
         node.core.truncated(small, now: node.now)
         #expect(node.core.throttle.since == nil)
+    }
+
+    @Test func droppedMemberIsReportedOnce() {
+        let node = self.leader()
+        let counts = [[3], [3], [3, 2], [], [3]].map { (members: [UInt64]) in
+            let dropped = members.map { LogRetention.Holder.follower(NodeID($0)) }
+            node.core.truncated(LogTruncation(firstIndex: LogIndex(1), size: 1 << 30, dropped: dropped), now: node.now)
+            return node.run(ticks: 1).count { $0.hasPrefix("logLimitReached") }
+        }
+        #expect(counts == [1, 0, 1, 0, 1])
     }
 
     @Test func largeTransactionNeedsSpaceOnMajority() {
