@@ -41,14 +41,6 @@ def timed(body: Callable[[], object]) -> float:
     return time.monotonic() - start
 
 
-def remove(path: pathlib.Path) -> None:
-    """Deletes a file in steps. A file system that discards gigabytes at once delays all syncs for seconds."""
-    for size in range(path.stat().st_size, 0, -(32 << 20)):
-        os.truncate(path, size)
-        time.sleep(0.05)
-    path.unlink()
-
-
 def measure_plain(source: pathlib.Path) -> tuple[dict[str, float], str]:
     """Returns the seconds for each step, and a summary of the rows."""
     path = source.with_name("plain.db")
@@ -59,7 +51,7 @@ def measure_plain(source: pathlib.Path) -> tuple[dict[str, float], str]:
         for name, sql in STATEMENTS.items():
             times[name] = timed(lambda sql=sql: plain.executescript(sql))  # type: ignore[misc]
         summary = plain.execute(CHECK).fetchone()[0]
-    remove(path)
+    path.unlink()
     os.sync()
     return times, summary
 
@@ -121,7 +113,7 @@ def compare(dqlite: str, source: pathlib.Path, plain: dict[str, float], summary:
                 flush=True,
             )
             if name == "import":
-                remove(source)
+                source.unlink()
         found = subprocess.check_output([dqlite, "sql", "--members", cluster.members, "test", CHECK], text=True)
         if found.splitlines()[-1] != summary:
             sys.exit(f"error: the rows differ: {found} instead of {summary}")

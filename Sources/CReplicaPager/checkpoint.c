@@ -86,9 +86,6 @@ static int by_page_and_frame(const void *a, const void *b) {
     return x < y ? -1 : x > y;
 }
 
-// The number of pages after which the file is synced. One sync of gigabytes would stall the log on the same disk.
-#define SYNC_INTERVAL 8192
-
 // Copies the newest image of each page. Frames between nBackfill and the target do not change, and keep their pages,
 // until rp_backfill_end.
 static int copy_pages(rp_database *database, uint64_t *order, uint32_t nBackfill) {
@@ -110,7 +107,7 @@ static int copy_pages(rp_database *database, uint64_t *order, uint32_t nBackfill
         if (rc != SQLITE_OK) return rc;
         rp_checksums_set_stored(&database->checksums, pgno, CHANGING);
         rc = rp_file_write_page(&database->file, pgno, page->slot > 0 ? image : page->bytes);
-        if (rc == SQLITE_OK && ++written % SYNC_INTERVAL == 0) rc = rp_file_sync(&database->file);
+        if (rc == SQLITE_OK && ++written % RP_STEP_PAGES == 0) rc = rp_file_sync(&database->file);
         if (rc != SQLITE_OK) return rc;
         uint32_t checksum = rp_image_checksum(page, pgno);
         rp_checksums_set_stored(&database->checksums, pgno, checksum);

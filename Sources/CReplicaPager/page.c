@@ -15,8 +15,6 @@
 #define LARGE_SPILL 16384
 // The number of pages up to which a file can stay in the system's cache, which is 512 MiB.
 #define CACHED_SPILL 131072
-// The number of pages that are written back, or freed, at once.
-#define SPILL_STEP 4096
 
 struct rp_spill {
     atomic_uint references; // one for its writer, and one for each page
@@ -44,14 +42,8 @@ static int create_spill(rp_database *database, rp_spill **out) {
     return rc;
 }
 
-// Frees the file in steps. A file system that discards gigabytes at once delays all syncs for seconds.
-static void *close_file(void *argument) {
-    int fd = (int)(intptr_t)argument;
-    off_t size = lseek(fd, 0, SEEK_END);
-    while (size > (off_t)CACHED_SPILL * RP_PAGE_SIZE && ftruncate(fd, size -= SPILL_STEP * RP_PAGE_SIZE) == 0) {
-        usleep(20000);
-    }
-    close(fd);
+static void *close_file(void *fd) {
+    close((int)(intptr_t)fd);
     return NULL;
 }
 
@@ -83,14 +75,13 @@ static int write_slots(rp_spill *spill, uint32_t first, uint32_t count, const ui
     return SQLITE_OK;
 }
 
-// The system would write a large file back in bursts of gigabytes, which delay the syncs of the log for so long that
-// the leader steps down. So write it back in steps, twice as fast as it grows until the disk has caught up.
+// Writes a large file back in steps, twice as fast as it grows until the disk has caught up.
 static void write_back(rp_spill *spill) {
     if (spill->count <= CACHED_SPILL) return;
     uint64_t goal = 2 * (uint64_t)(spill->count - CACHED_SPILL);
     if (goal > spill->count) goal = spill->count;
-    for (; spill->written_back + SPILL_STEP <= goal; spill->written_back += SPILL_STEP) {
-        rp_write_back(spill->fd, offset_of(spill->written_back + 1), SPILL_STEP * RP_PAGE_SIZE);
+    for (; spill->written_back + RP_STEP_PAGES <= goal; spill->written_back += RP_STEP_PAGES) {
+        rp_write_back(spill->fd, offset_of(spill->written_back + 1), RP_STEP_PAGES * RP_PAGE_SIZE);
     }
 }
 

@@ -12,10 +12,9 @@ struct rp_quota {
     long long limit;
 };
 
-// The system would write back, and later discard, a large file in bursts of gigabytes. These delay the syncs of the log
-// for so long that the leader steps down. Above this size, files therefore grow and shrink in steps with a sync each.
+// Above this size, a file grows in steps with a sync each.
 #define LARGE_FILE (256 << 20)
-#define STEP (32 << 20)
+#define STEP (RP_STEP_PAGES * RP_PAGE_SIZE)
 
 static _Thread_local bool limit_hit;
 
@@ -61,15 +60,9 @@ static void set_size(temporary_file *file, int64_t size) {
     file->size = size;
 }
 
-static int finish_step(sqlite3_file *real) { return real->pMethods->xSync(real, SQLITE_SYNC_NORMAL); }
-
 static int temporary_close(sqlite3_file *base) {
     temporary_file *file = (temporary_file *)base;
-    sqlite3_file *real = file->real;
-    for (int64_t size = file->size - STEP; size > LARGE_FILE; size -= STEP) {
-        if (real->pMethods->xTruncate(real, size) != SQLITE_OK || finish_step(real) != SQLITE_OK) break;
-    }
-    int rc = real->pMethods->xClose(real);
+    int rc = file->real->pMethods->xClose(file->real);
     set_size(file, 0);
     rp_quota_release(file->quota);
     sqlite3_free(file->path);
@@ -93,7 +86,9 @@ static int temporary_write(sqlite3_file *base, const void *bytes, int count, sql
         }
     }
     int rc = file->real->pMethods->xWrite(file->real, bytes, count, offset);
-    if (rc == SQLITE_OK && size > LARGE_FILE && size / STEP < file->size / STEP) rc = finish_step(file->real);
+    if (rc == SQLITE_OK && size > LARGE_FILE && size / STEP < file->size / STEP) {
+        rc = file->real->pMethods->xSync(file->real, SQLITE_SYNC_NORMAL);
+    }
     if (rc != SQLITE_OK) set_size(file, size);
     return rc == SQLITE_FULL ? rp_disk_full() : rc;
 }
