@@ -69,7 +69,7 @@ struct Requester: Sendable {
         _ message: Message, revision: UInt8 = 0, options: DqliteCallOptions, deadline: NIODeadline? = nil,
         sql: String? = nil, onLate: (@Sendable (Message.Response) -> Void)? = nil
     ) throws(DqliteError) -> Pending<Message> {
-        let timeout = options.awaitsChange ? nil : options.timeout ?? self.configuration.callTimeout
+        let timeout = self.timeLimit(options)
         var request = try self.makeRequest(message, revision: revision, timeout: timeout, options, deadline: deadline)
         request.sql = sql
         if let onLate {
@@ -189,17 +189,21 @@ struct Requester: Sendable {
         return (request, stream)
     }
 
+    /// Returns `nil` for a request that may wait forever.
+    private func timeLimit(_ options: DqliteCallOptions) -> Duration? {
+        options.awaitsChange ? nil : options.timeout ?? self.configuration.callTimeout
+    }
+
     /// - Parameter timeout: The time limit in the envelope.
     private func makeRequest<Message: RequestWithResponse>(
         _ message: Message, revision: UInt8, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
     ) throws(DqliteError) -> OutgoingRequest {
-        let limit = options.awaitsChange ? nil : options.timeout ?? self.configuration.callTimeout
         // A request that closes its session does not wait for the earlier ones.
         let closes = Message.kind == .closeSession
         var request = OutgoingRequest(
             id: self.link.makeRequestID(), bytes: ByteBuffer(), responseKind: Message.Response.kind,
             canBeInterrupted: Message.canBeInterrupted, mayWrite: Message.mayWrite,
-            deadline: deadline ?? limit.map { self.link.now + TimeAmount(clamping: $0) },
+            deadline: deadline ?? self.timeLimit(options).map { self.link.now + TimeAmount(clamping: $0) },
             limitsAllParts: timeout != nil,
             sessionID: closes ? 0 : self.sessionID, closedSession: closes ? self.sessionID : 0,
             isInTransaction: self.inTransaction, task: ReaderTask.current)

@@ -68,20 +68,11 @@ final class Observer<Value> {
     private func run(after failures: Int) async throws -> (Value, digest: Int) {
         let isNew = self.session == nil
         // Look for the leader before taking a turn.
-        let address =
-            isNew
-            ? try await self.interruptible { () throws(DqliteError) in try await self.member(after: failures) } : nil
+        let address = try await self.interruptible { () throws(DqliteError) in try await self.member(after: failures) }
         let readers = self.client.readers
         try await readers.evaluations.take(until: .distantFuture)
         defer { readers.evaluations.release() }
-        if let address {
-            self.session = try await self.interruptible { () throws(DqliteError) in
-                let deadline = self.client.now + TimeAmount(clamping: readers.dialer.configuration.connectTimeout) * 2
-                return try await readers.openSession(
-                    in: self.client.configuration.database, on: address, until: deadline)
-            }
-        }
-        guard let session = self.session else { preconditionFailure("the session was opened") }
+        let session = try await self.interruptible { () throws(DqliteError) in try await self.session(on: address) }
         // A new session may be on another node, so its first snapshot includes every committed entry.
         var options = DqliteCallOptions(
             timeout: self.observation.options.timeout, readConsistency: isNew ? .local(maximumLag: .zero) : .local)
@@ -103,22 +94,36 @@ final class Observer<Value> {
         return (value, summary.digest)
     }
 
-    /// Returns the member for a new session: in turns, the one for local reads and the leader.
+    /// Returns the session, which this opens if there is none.
+    private func session(on address: DqliteAddress) async throws(DqliteError) -> DqliteConnection {
+        if let session = self.session { return session }
+        let readers = self.client.readers
+        let deadline = self.client.now + TimeAmount(clamping: readers.dialer.configuration.connectTimeout) * 2
+        let session = try await readers.openSession(
+            in: self.client.configuration.database, on: address, until: deadline)
+        self.session = session
+        return session
+    }
+
+    /// Returns the member of the session. For a new one, the member for local reads and the leader take turns.
     private func member(after failures: Int) async throws(DqliteError) -> DqliteAddress {
+        if let session = self.session { return session.address }
         let timeout = TimeAmount(clamping: self.client.readers.livenessTimeout)
-        if failures % 2 == 1 {
+        if !Self.isLeadersTurn(after: failures) {
             // During an election, no member can confirm its data.
-            _ = try? await self.client.board.leader(until: self.client.now + timeout)
+            if failures > 0 { _ = try? await self.client.board.leader(until: self.client.now + timeout) }
+            if let address = self.client.readers.address() { return address }
         }
-        if failures == 0 || failures % 2 == 1, let address = self.client.readers.address() { return address }
         return try await self.client.board.leader(until: self.client.now + timeout).address
     }
+
+    private static func isLeadersTurn(after failures: Int) -> Bool { failures > 0 && failures.isMultiple(of: 2) }
 
     /// Waits before the next attempt, or throws if the time is over.
     private func pause(after error: DqliteError, failures: Int, _ attempts: inout Attempts) async throws {
         if error.code == .clientIsShutDown { throw error }
         try Task.checkCancellation()
-        if failures % 2 == 0, error.code == .connectFailed || error.code == .notLeader,
+        if Self.isLeadersTurn(after: failures), error.code == .connectFailed || error.code == .notLeader,
             let leader = self.client.board.currentLeader
         {
             self.client.note(error, leader)

@@ -13,7 +13,7 @@ extension Readers {
     func openSession(
         in database: String, on address: DqliteAddress, until deadline: NIODeadline
     ) async throws(DqliteError) -> DqliteConnection {
-        let limit = max(2, min(256, self.dialer.configuration.maximumQueuedRequests / 2))
+        let limit = max(2, min(CallLimits.maximumSessions, self.dialer.configuration.maximumQueuedRequests / 2))
         let first = try await self.connect(to: address, until: deadline) {
             self.state.withLock { $0.observing }.first {
                 $0.address == address && $0.isOpen && ($0.link.isLocal || $0.link.sessionCount < limit)

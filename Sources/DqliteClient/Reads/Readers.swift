@@ -10,6 +10,8 @@ final class Readers: Sendable {
         /// The follower that the client has picked, and the last one that has failed.
         var picked: DqliteAddress?
         var failed: DqliteAddress?
+        /// The last attempt to connect that has failed.
+        var lastFailure: (DqliteAddress, DqliteError, NIODeadline)?
         var connection: MemberConnection?
         /// The time until which reads go to the leader, because it has run one that the member could not.
         var pausedUntil = NIODeadline.distantPast
@@ -25,8 +27,6 @@ final class Readers: Sendable {
     let state: Mutex<State>
     /// Lets one task connect at a time.
     private let connecting: Turns
-    /// The last attempt to connect that has failed.
-    private let lastFailure = Mutex<(DqliteAddress, DqliteError, NIODeadline)?>(nil)
     /// The live queries that run their closures. Each of them occupies a read connection of the node.
     let evaluations: Turns
     private let wasUsed = Atomic(false)
@@ -108,7 +108,7 @@ final class Readers: Sendable {
         defer { self.connecting.release() }
         if let connection = existing() { return connection }
         // Calls that have waited for their turn must not wait for the same member one after another.
-        if let (failed, error, time) = self.lastFailure.withLock({ $0 }), failed == address,
+        if let (failed, error, time) = self.state.withLock({ $0.lastFailure }), failed == address,
             self.board.eventLoop.now < time + .milliseconds(20)
         {
             throw error
@@ -120,7 +120,7 @@ final class Readers: Sendable {
             let error =
                 error.code == .deadlineExceeded
                 ? DqliteError(.connectFailed, message: error.message, underlyingError: error) : error
-            self.lastFailure.withLock { $0 = (address, error, self.board.eventLoop.now) }
+            self.state.withLock { $0.lastFailure = (address, error, self.board.eventLoop.now) }
             self.avoid(address)
             throw error
         }

@@ -58,9 +58,12 @@ struct ChangeWatchers {
         if let schemaVersion, schemaVersion != self.schemaVersion {
             return self.changedEverything(schemaVersion: schemaVersion)
         }
-        for index in self.reading.indices {
+        // A loop over `indices` would keep a second reference to the dictionary, so that each set would be copied.
+        var index = self.reading.startIndex
+        while index != self.reading.endIndex {
             self.reading.values[index]?.formUnion(pages)
             if self.reading.values[index]?.count ?? 0 > Self.maximumPages { self.reading.values[index] = nil }
+            self.reading.formIndex(after: &index)
         }
         guard !self.sessionsByPage.isEmpty else { return [] }
         var sessions = self.sessionsByPage[Self.anyPage] ?? []
@@ -71,7 +74,7 @@ struct ChangeWatchers {
     /// Records a change that may affect every query, and returns the sinks of all waiting sessions.
     mutating func changedEverything(schemaVersion: UInt32? = nil) -> [any ResponseSink] {
         defer { (self.waiting, self.sessionsByPage, self.schemaVersion) = ([:], [:], schemaVersion) }
-        for index in self.reading.indices { self.reading.values[index] = nil }
+        self.reading = self.reading.mapValues { _ in nil }
         return self.waiting.values.map(\.sink)
     }
 }
