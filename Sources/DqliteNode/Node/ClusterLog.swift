@@ -20,12 +20,10 @@ final class ClusterLog: Sendable {
             return last
         }
         if let leader = new.leader, leader != old.leader || new.term != old.term {
-            self.logger.info(
-                "The cluster has a new leader",
-                metadata: [
-                    "dqlite.leader": "\(leader)", "dqlite.term": "\(new.term)",
-                    "server.address": "\(new.leaderServer?.address ?? "")",
-                ])
+            var metadata: Logger.Metadata = ["dqlite.leader": "\(leader)", "dqlite.term": "\(new.term)"]
+            // A node that joins hears from the leader before it knows the members.
+            metadata["server.address"] = new.leaderServer.map { "\($0.address)" }
+            self.logger.info("The cluster has a new leader", metadata: metadata)
         }
         // A follower logs no changes of the members, because it also receives old configurations when it catches up.
         if new.role == .leader, !old.configuration.servers.isEmpty {
