@@ -154,8 +154,8 @@ public struct DqliteNodeConfiguration: Sendable {
         public var heartbeatInterval = Duration.milliseconds(100)
         /// The minimum election timeout, at least four times ``heartbeatInterval``.
         public var electionTimeout = Duration.milliseconds(800)
-        /// How long writes may wait while none is committed, plus 4 seconds for each MiB of the largest one. After that,
-        /// the leader steps down, and the outcome of pending writes is unknown to their clients.
+        /// How long writes may wait while none is committed, plus 4 seconds for each MiB of the largest one. After
+        /// that, the leader steps down, and the outcome of pending writes is unknown to their clients.
         public var commitTimeout = Duration.seconds(5)
         /// Whether a leader serves reads from its own data while its lease lasts, instead of confirming its leadership
         /// for each read. This requires that the speeds of the members' clocks differ by less than 10%.
