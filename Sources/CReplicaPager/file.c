@@ -165,9 +165,8 @@ int rp_file_open(rp_file *file, const char *path, const rp_file_calls *calls) {
 }
 
 void rp_file_close(rp_file *file) {
-    int fd = atomic_load(&file->fd);
+    int fd = atomic_exchange(&file->fd, -1);
     if (fd >= 0) close(fd);
-    free(file->path);
 }
 
 int rp_file_create(rp_file *file) {

@@ -10,12 +10,18 @@
 
 // MARK: Opening
 
-static void free_database(rp_database *database) {
+static void close_file(rp_database *database) {
     for (int kind = 0; kind < 2; kind++) {
         if (database->vfs[kind].database != NULL) rp_vfs_unregister(&database->vfs[kind]);
+        database->vfs[kind].database = NULL;
     }
-    if (database->committed != NULL) rp_view_release(database->committed);
     rp_file_close(&database->file);
+}
+
+static void free_database(rp_database *database) {
+    close_file(database);
+    if (database->committed != NULL) rp_view_release(database->committed);
+    free(database->file.path);
     rp_checksums_close(&database->checksums);
     pthread_mutex_destroy(&database->apply);
     pthread_mutex_destroy(&database->overlay_mutex);
@@ -66,13 +72,19 @@ void rp_set_transaction_limit(rp_database *database, uint32_t pages) {
     atomic_store_explicit(&database->maximum_transaction_pages, pages, memory_order_relaxed);
 }
 
-int rp_close(rp_database *database) {
-    if (database == NULL) return SQLITE_OK;
+int rp_close_file(rp_database *database) {
     if (atomic_load(&database->connections) > 0) return SQLITE_BUSY;
     rp_overlay_doom(database);
     if (atomic_load(&database->batches) > 0) return SQLITE_BUSY;
-    free_database(database);
+    close_file(database);
     return SQLITE_OK;
+}
+
+int rp_close(rp_database *database) {
+    if (database == NULL) return SQLITE_OK;
+    int rc = rp_close_file(database);
+    if (rc == SQLITE_OK) free_database(database);
+    return rc;
 }
 
 void rp_get_statistics(rp_database *database, rp_statistics *out) {

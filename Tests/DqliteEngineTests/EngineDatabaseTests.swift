@@ -1,3 +1,4 @@
+import CReplicaPager
 import Dispatch
 import DqliteProtocol
 import DqliteRaft
@@ -258,6 +259,22 @@ struct EngineDatabaseTests {
         for number in 0..<10 {
             #expect(try again.session("\(number)").query("SELECT count(*) FROM t").rows == [[.integer(2)]])
         }
+    }
+
+    @Test("a lane that runs after its database was closed uses no freed memory")
+    func laneAfterClosing() throws {
+        let engine = try TestEngine()
+        let session = try engine.session("first")
+        try session.exec("CREATE TABLE t (a)")
+        let database = try #require(engine.engine.openSessions.first?.database)
+        engine.engine.close()
+        #expect(database.pager.ifOpen { _ in true } == nil)
+        // These would take over the memory.
+        let others = try (0..<64).map { try Pager(path: "\(engine.directory)/\($0)", maximumTransactionPages: 1) }
+        defer { for other in others { #expect(other.close()) } }
+        #expect(!others.contains { $0.handle == database.pager.handle })
+        _ = database.maintainOverlay()
+        #expect(database.pager.statistics.pages == 2)
     }
 
     @Test("a file that is not a database causes an error and stays unchanged")

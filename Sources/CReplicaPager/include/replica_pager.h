@@ -138,6 +138,9 @@ int rp_memory_file(void);
 /// batches. In both cases, the database stays open. In the second case, its overlay is doomed.
 int rp_close(rp_database *database);
 
+/// The same, but keeps the memory until `rp_close`, so that threads that are late can still ask for the state.
+int rp_close_file(rp_database *database);
+
 typedef struct rp_statistics {
     uint64_t applied_index;          // log index of the newest entry in the committed view
     uint64_t backfilled_index;       // log index that the last backfill reached; 0 if there was none since rp_open

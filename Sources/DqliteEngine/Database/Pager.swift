@@ -60,12 +60,15 @@ final class Pager: @unchecked Sendable {
 
     private let isClosed = Mutex(false)
 
+    /// The handle outlives the file, because a lane or an alarm can still run after its database was closed.
+    deinit { if self.isClosed.withLock({ $0 }) { rp_close(self.handle) } }
+
     /// Closes the database. Release its connections, copies, and batches first.
     ///
     /// - Returns: `false` if something still uses it.
     func close() -> Bool {
         self.isClosed.withLock { isClosed in
-            if !isClosed { isClosed = rp_close(self.handle) == SQLITE_OK }
+            if !isClosed { isClosed = rp_close_file(self.handle) == SQLITE_OK }
             return isClosed
         }
     }
