@@ -1,4 +1,5 @@
 import DqliteRaft
+import Synchronization
 
 /// Notifies tasks about changes of the leadership, and of the node's own state.
 final class LeadershipWatchers: Sendable {
@@ -6,9 +7,17 @@ final class LeadershipWatchers: Sendable {
     let state = Watchers(DqliteNode.State.unavailable, backlog: 16)
     /// This is here because it must outlast the repair of the node's data.
     let newest = NewestIndex()
+    /// Raft and the applier report from different threads, in any order. The node serves only while both say so.
+    private let reports = Mutex((isLeader: false, isServing: false))
 
     func changed(_ view: ClusterView) {
-        self.leadership.change { ($0.leader, $0.term) = (view.leader?.rawValue, view.term.rawValue) }
+        self.reports.withLock { reports in
+            reports.isLeader = view.role == .leader
+            let isServing = reports.isLeader && reports.isServing
+            self.leadership.change {
+                ($0.leader, $0.term, $0.isServing) = (view.leader?.rawValue, view.term.rawValue, isServing)
+            }
+        }
         self.state.change { state in
             switch view.role {
             case .follower: state = .follower
@@ -18,7 +27,13 @@ final class LeadershipWatchers: Sendable {
         }
     }
 
-    func changed(serving: Bool) { self.leadership.change { $0.isServing = serving } }
+    func changed(serving: Bool) {
+        self.reports.withLock { reports in
+            reports.isServing = serving
+            let isServing = reports.isLeader && serving
+            self.leadership.change { $0.isServing = isServing }
+        }
+    }
 
     /// Records that Raft has stopped.
     func stopped() {

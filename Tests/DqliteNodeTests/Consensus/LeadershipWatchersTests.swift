@@ -1,0 +1,22 @@
+import DqliteRaft
+import Testing
+
+@testable import DqliteNode
+
+@Suite struct LeadershipWatchersTests {
+    @Test func nodeServesOnlyWhileRaftAndTheApplierAgree() async {
+        let watchers = LeadershipWatchers()
+        var view = ClusterView(configuration: Configuration())
+        func isServing() async -> Bool? { await watchers.leadership.watch().first { _ in true }?.isServing }
+
+        watchers.changed(serving: true)
+        #expect(await isServing() == false)
+        (view.role, view.term) = (.leader, Term(2))
+        watchers.changed(view)
+        #expect(await isServing() == true)
+        // The applier learns of the next term later.
+        (view.role, view.term) = (.follower, Term(3))
+        watchers.changed(view)
+        #expect(await isServing() == false)
+    }
+}
