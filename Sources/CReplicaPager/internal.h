@@ -220,12 +220,12 @@ int rp_file_write_page(rp_file *file, uint32_t pgno, const void *bytes);
 int rp_file_truncate(rp_file *file, uint32_t nPage);
 int rp_file_sync(rp_file *file);
 int rp_disk_full(void);            // returns SQLITE_FULL; see rp_take_disk_full
+int rp_write_error(int otherwise); // does the same if errno reports a lack of space
 void rp_write_back(int fd, int64_t offset, int64_t size); // waits for the disk, but makes nothing durable
 
 // The number of pages of a large file that go to the disk at once, which is 8 MiB. A sync of the log waits behind them.
 // Left alone, the system writes back gigabytes at once, and the leader steps down because nothing is committed.
 #define RP_STEP_PAGES 2048
-int rp_write_error(int otherwise); // does the same if errno reports a lack of space
 
 // MARK: read_ahead.c
 
