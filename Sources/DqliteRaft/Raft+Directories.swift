@@ -27,7 +27,7 @@ extension Raft {
     }
 
     /// Removes the vote of a member that has lost its directory or is damaged, and promotes the member again once it is
-    /// healthy and has caught up.
+    /// healthy and has caught up. The voters that remain must be able to commit, and to keep two copies (rule 46).
     mutating func maintainVotes() {
         guard let leadership = self.leadership, self.hasCommittedInTerm, self.configurationIndex <= self.commitIndex,
             leadership.promotion == nil, leadership.transfer == nil, self.log.lastIndex.rawValue < Self.maximum
@@ -36,36 +36,42 @@ extension Raft {
             guard let round = peer.lostInRound else { continue }
             let changed = self.configuration.withoutVote(of: peer.id, in: peer.directory)
             // If the other voters cannot commit the change, the old directory may still be needed to elect a leader.
-            guard self.areReachable(changed.voters, since: round) else { continue }
+            guard changed.keepsTwoCopies, self.areReachable(changed.voters, since: round) else { continue }
             self.appendConfiguration(changed)
             return
         }
-        if self.bindVoter() || self.removeDamagedVote() { return }
-        let returning = leadership.peers.first { peer in
-            self.configuration[peer.id]?.awaitsVote == true && peer.isHealthy && peer.state == .replicate
-                && !self.needsDisk(peer)
-        }
-        if let returning {
-            let isAutomatic = self.configuration[returning.id]?.isAutomatic == true
-            self.leadership?.promotion = Promotion(
-                server: returning.id, change: .place(returning.id, .voter, isAutomatic: isAutomatic),
-                roundEnd: self.log.lastIndex)
-            self.continuePromotion()
-        }
+        if self.bindVoter() || self.returnVote() { return }
+        self.removeDamagedVote()
     }
 
-    /// Removes the vote of a damaged member (rule 46). Returns `false` if there is none, or if the cluster needs it.
-    private mutating func removeDamagedVote() -> Bool {
-        guard !self.isDamaged, let peers = self.leadership?.peers else { return false }
+    /// Begins the promotion of a member that awaits its vote. Returns `false` if no such member is ready.
+    private mutating func returnVote() -> Bool {
+        // The promotion of a member that does not respond would block all other changes.
+        let returning = self.leadership?.peers.first { peer in
+            self.configuration[peer.id]?.awaitsVote == true && peer.isHealthy && self.keepsUp(peer)
+        }
+        guard let returning else { return false }
+        let isAutomatic = self.configuration[returning.id]?.isAutomatic == true
+        self.leadership?.promotion = Promotion(
+            server: returning.id, change: .place(returning.id, .voter, isAutomatic: isAutomatic),
+            roundEnd: self.log.lastIndex)
+        self.continuePromotion()
+        return true
+    }
+
+    /// Removes the vote of a damaged member (rule 46), unless the cluster needs it.
+    private mutating func removeDamagedVote() {
+        guard !self.isDamaged, let peers = self.leadership?.peers else { return }
         for peer in peers where self.configuration.isVoter(peer.id) {
             guard let round = peer.damagedInRound else { continue }
             let changed = self.configuration.withoutVote(of: peer.id, in: peer.directory)
+            // The member gives up its log next, so only a minority may be in repair. Two seats have no such minority.
+            guard changed.seats <= 2 || Quorum.isMajority(changed.voters.count, of: changed.seats) else { return }
             // The member still helps to commit entries, so wait until the others can do this as quickly without it.
             guard self.areReachable(changed.voters, since: round, where: self.keepsUp) else { continue }
             self.appendConfiguration(changed)
-            return true
+            return
         }
-        return false
     }
 
     /// Binds an unbound voter to the directory from which it responds. Returns `false` if there is no such voter.
@@ -99,6 +105,13 @@ extension Raft {
 }
 
 extension Configuration {
+    /// The number of members that are voters, or await a vote. No change by the cluster itself alters it.
+    package var seats: Int { self.servers.count(where: \.hasSeat) }
+
+    /// Whether each commit needs two disks, or the cluster has too few seats for that. With two seats, one member must
+    /// commit alone while the other is being repaired.
+    package var keepsTwoCopies: Bool { self.voters.count >= 2 || self.seats <= 2 }
+
     /// Returns this configuration with a member as a standby that is bound to a new directory.
     fileprivate func withoutVote(of id: NodeID, in directory: DirectoryID?) -> Configuration {
         var changed = self

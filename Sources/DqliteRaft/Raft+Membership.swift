@@ -53,6 +53,10 @@ extension Raft {
             throw .changeInProgress
         }
         let changed = try self.configuration.applying(change)
+        // A member that awaits its vote must get it first.
+        guard changed.keepsTwoCopies || changed.voters.count >= self.configuration.voters.count else {
+            throw .changeInProgress
+        }
         if let id = change.newVoter, !self.configuration.isVoter(id), !self.hasCaughtUp(id) {
             self.leadership?.promotion = Promotion(server: id, change: change, roundEnd: self.log.lastIndex)
             self.updatePeers()
