@@ -305,8 +305,9 @@ final class LocalTransport: LinkTransport {
 
     private func setTimer(at deadline: NIODeadline?, _ state: inout State) {
         guard let deadline, state.timer.map({ deadline < $0 }) ?? true else { return }
-        state.timer = deadline
-        self.eventLoop.scheduleTask(deadline: deadline) { [weak self] in self?.timerFired(deadline) }
+        let time = min(deadline, self.eventLoop.now + ConnectionLimits.longestTimer)
+        state.timer = time
+        self.eventLoop.scheduleTask(deadline: time) { [weak self] in self?.timerFired(time) }
     }
 
     /// Stops the statements without a response at their deadlines, and fails them if the node does not respond then.

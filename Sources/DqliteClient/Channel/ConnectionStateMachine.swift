@@ -130,6 +130,9 @@ extension ConnectionStateMachine {
 package struct ConnectionLimits: Sendable {
     /// How long the client waits after a write's deadline for the node to say whether the write was committed.
     package static let outcomeTimeout = TimeAmount.seconds(1)
+    /// The longest time for which a timer is set that several calls share. An earlier timer replaces it without
+    /// canceling it, so distant ones would pile up.
+    package static let longestTimer = TimeAmount.seconds(60)
 
     package var resultWindow: Int
     package var maximumRowSize: Int

@@ -98,6 +98,9 @@ final class CallLimits: Sendable {
         return ticket
     }
 
+    /// The number of databases whose turns are kept.
+    var databaseCount: Int { self.state.withLock { $0.databases.count } }
+
     private func database(named name: String) throws(DqliteError) -> Database {
         try self.state.withLock { state throws(DqliteError) in
             if let reason = state.closeReason { throw reason }

@@ -88,8 +88,9 @@ final class Turns: Sendable {
 
     private func setTimer(at deadline: NIODeadline, _ state: inout State) {
         if let timer = state.timer, timer <= deadline { return }
-        state.timer = deadline
-        self.eventLoop.scheduleTask(deadline: deadline) { [weak self] in self?.timerFired(deadline) }
+        let time = min(deadline, self.eventLoop.now + ConnectionLimits.longestTimer)
+        state.timer = time
+        self.eventLoop.scheduleTask(deadline: time) { [weak self] in self?.timerFired(time) }
     }
 
     private func timerFired(_ time: NIODeadline) {

@@ -39,13 +39,15 @@ struct BackupName: Hashable, Comparable, Sendable, CustomStringConvertible {
 extension BackupName {
     /// Parses a name. Returns `nil` unless it is exactly a ``description``.
     init?(_ text: String) {
-        let fields = text.split { "-TZ".contains($0) }.compactMap { UInt32($0) }
-        guard fields.count == 5, fields.dropFirst().allSatisfy({ $0 < 1_000_000 }) else { return nil }
+        let fields = text.split { "-TZ".contains($0) }.compactMap { Int($0) }
+        guard fields.count == 5, fields[0] < 1 << 62, fields.dropFirst().allSatisfy({ $0 < 1_000_000 }) else {
+            return nil
+        }
         var parts = tm()
         (parts.tm_year, parts.tm_mon, parts.tm_mday) = (CInt(fields[1]) - 1900, CInt(fields[2]) - 1, CInt(fields[3]))
         let clock = CInt(fields[4])
         (parts.tm_hour, parts.tm_min, parts.tm_sec) = (clock / 10000, clock / 100 % 100, clock % 100)
-        self.init(number: Int(fields[0]), time: Int(timegm(&parts)))
+        self.init(number: fields[0], time: Int(timegm(&parts)))
         guard self.description == text else { return nil }
     }
 }

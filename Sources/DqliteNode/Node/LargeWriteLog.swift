@@ -4,6 +4,8 @@ import Synchronization
 /// Logs the progress of transactions whose replication takes more than a few seconds.
 final class LargeWriteLog: Sendable {
     private static let interval = Duration.seconds(5)
+    /// The maximum number of writes to remember. One that fails is never reported as finished.
+    private static let maximumWrites = 1024
 
     private struct Write {
         /// The time of the next message.
@@ -17,9 +19,13 @@ final class LargeWriteLog: Sendable {
 
     init(logger: Logger) { self.logger = logger }
 
+    /// The number of unfinished writes that this log remembers.
+    var count: Int { self.writes.withLock { $0.count } }
+
     /// Records that `done` of `total` bytes are committed.
     @Sendable func progressed(_ database: String, done: Int, total: Int) {
         let isShown = self.writes.withLock { writes in
+            if writes.count >= Self.maximumWrites, writes[database] == nil { writes = [:] }
             var write = writes[database].flatMap { $0.done < done ? $0 : nil } ?? Write()
             let isDue = .now >= write.due
             if isDue { write = Write(isLogged: true) }

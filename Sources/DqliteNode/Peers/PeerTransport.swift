@@ -45,15 +45,19 @@ package final class PeerTransport: RaftTransport {
         }
 
         mutating func report(_ node: NodeID, _ report: Report) {
-            let others = self.reports.keys.filter { self.members[$0] == nil }
-            if self.members[node] == nil, self.reports[node] == nil, others.count >= PeerTransport.maximumNonmembers {
-                self.reports[others[0]] = nil
-                self.reached[others[0]] = nil
-                self.links.removeValue(forKey: others[0])?.stop()
-            }
             let isOwn = self.isOwn(report, of: node)
             let kept = isOwn ? nil : self.reports[node]?.first { self.isOwn($0, of: node) }
             self.reports[node] = [kept, report].compactMap(\.self)
+        }
+
+        /// Forgets nodes that are not members, except for `recent` ones, while there are too many of them.
+        mutating func forgetNonmembers(except recent: [NodeID]) {
+            let others = self.reports.keys.filter { self.members[$0] == nil }
+            let surplus = max(0, others.count - PeerTransport.maximumNonmembers)
+            for node in others.filter({ !recent.contains($0) }).sorted().prefix(surplus) {
+                (self.reports[node], self.reached[node]) = (nil, nil)
+                self.links.removeValue(forKey: node)?.stop()
+            }
         }
     }
 
@@ -95,6 +99,7 @@ package final class PeerTransport: RaftTransport {
             for (id, member) in old where state.members[id] == nil && state.reports[id] == nil {
                 state.report(id, Report(address: member.address))
             }
+            state.forgetNonmembers(except: Array(old.keys))
             for (id, link) in state.links { link.update(addresses: state.addresses(of: id)) }
         }
     }
@@ -104,6 +109,7 @@ package final class PeerTransport: RaftTransport {
         guard !address.isEmpty else { return }
         self.state.withLock { state in
             state.report(node, Report(address: address, directory: directory))
+            state.forgetNonmembers(except: [node])
             state.links[node]?.update(addresses: state.addresses(of: node))
         }
     }

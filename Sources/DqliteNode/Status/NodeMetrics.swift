@@ -29,7 +29,8 @@ final class NodeMetrics: Sendable {
         fileprivate let count: Counter
         fileprivate let duration: Timer
         let failures: Tally
-        let nanoseconds = Tally()
+        /// The sum of the durations. With 1,000 concurrent requests, an integer would overflow after 107 days.
+        private let nanoseconds = Atomic<Double>(0)
         let buckets = (0...Requests.bounds.count).map { _ in Tally() }
 
         fileprivate init(_ kind: RequestKind) {
@@ -37,6 +38,17 @@ final class NodeMetrics: Sendable {
             self.count = Counter(label: "dqlite_node_requests", dimensions: dimensions)
             self.failures = Tally(Counter(label: "dqlite_node_requests_failed", dimensions: dimensions))
             self.duration = Timer(label: "dqlite_node_request_duration", dimensions: dimensions)
+        }
+
+        /// The sum of the durations, in seconds.
+        var seconds: Double { self.nanoseconds.load(ordering: .relaxed) / 1e9 }
+
+        func add(nanoseconds: Int64) {
+            var (isAdded, sum) = (false, self.nanoseconds.load(ordering: .relaxed))
+            while !isAdded {
+                (isAdded, sum) = self.nanoseconds.weakCompareExchange(
+                    expected: sum, desired: sum + Double(nanoseconds), ordering: .relaxed)
+            }
         }
     }
 
@@ -72,7 +84,7 @@ final class NodeMetrics: Sendable {
         if failed { requests.failures.increment() }
         requests.duration.recordNanoseconds(nanoseconds)
         guard self.keepsDurations else { return }
-        requests.nanoseconds.increment(by: nanoseconds)
+        requests.add(nanoseconds: nanoseconds)
         requests.buckets[Requests.bounds.firstIndex { nanoseconds <= $0 } ?? Requests.bounds.count].increment()
     }
 }

@@ -42,7 +42,7 @@ struct PrometheusText {
                 total += Double(count)
                 self.add(name + "_bucket", [kind, ("le", bound)], total)
             }
-            self.add(name + "_sum", [kind], Double(requests.nanoseconds.value) / 1e9)
+            self.add(name + "_sum", [kind], requests.seconds)
             self.add(name + "_count", [kind], total)
         }
     }
