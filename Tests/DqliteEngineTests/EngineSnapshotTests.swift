@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteRaft
 import Testing
 
 @testable import DqliteEngine
@@ -48,6 +49,21 @@ struct EngineSnapshotTests {
         let closed = try self.awaitChange(in: observer)
         observer.close()
         #expect(failure { try TestSession.result(of: closed) }?.code == FailureCode.interrupted)
+    }
+
+    @Test func damageEndsWaitsAndFailsTheNextRead() throws {
+        let engine = try TestEngine()
+        let (waiter, reader) = (try engine.session(), try engine.session())
+        defer { for session in [waiter, reader] { session.close() } }
+        _ = try waiter.exec("CREATE TABLE a (x)")
+        for session in [waiter, reader] { _ = try self.read("SELECT x FROM a", in: session) }
+        let early = try self.awaitChange(in: waiter)
+        engine.engine.reject(DatabaseKey(waiter.session.database.name), because: "it differs")
+        let late = try self.awaitChange(in: reader)
+        for wait in [early, late] { _ = try TestSession.result(of: wait) }
+        for session in [waiter, reader] {
+            #expect(throws: EngineError.self) { try self.read("SELECT x FROM a", in: session) }
+        }
     }
 
     @Test func queryWithTooManyPagesSeesEveryChange() throws {

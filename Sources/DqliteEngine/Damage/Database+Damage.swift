@@ -30,6 +30,7 @@ extension Database {
         self.pager.ifOpen { rp_set_damaged($0) }
         self.state.withLock { $0.checkpoint.stop() }
         self.lane.wake()
+        self.notifyWatchersOfDamage()
         return error
     }
 

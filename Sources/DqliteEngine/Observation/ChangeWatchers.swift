@@ -100,6 +100,14 @@ extension Database {
         self.wake { $0.applied(pages.lazy.map(\.number), schemaVersion: version) }
     }
 
+    /// Ends all waits, because no entry will. The next read of each session then fails.
+    ///
+    /// The caller may hold locks of the engine or of a session, which a sink can need, so another thread responds.
+    func notifyWatchersOfDamage() {
+        let sinks = self.watchers.withLock { $0.changedEverything() }
+        if !sinks.isEmpty { self.parts.clock.perform { for sink in sinks { sink.changed() } } }
+    }
+
     private func wake(_ change: (inout ChangeWatchers) -> [any ResponseSink]) {
         for sink in self.watchers.withLock({ change(&$0) }) { sink.changed() }
     }

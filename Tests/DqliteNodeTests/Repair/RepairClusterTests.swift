@@ -127,6 +127,31 @@ import Testing
         }
     }
 
+    /// Without node 2, the cluster cannot repair node 3.
+    @Test func liveQueryLeavesDamagedFollower() async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.stop(3)
+            try await cluster.nodes.start(3)
+            try await cluster.makeLeader(1)
+            await cluster.nodes.stop(2)
+            var configuration = DqliteClientConfiguration(seeds: cluster.nodes.addresses, database: "test")
+            (configuration.preferredReader, configuration.callTimeout) = (cluster.nodes.addresses.last, .seconds(60))
+            try await DqliteClient.withClient(configuration: configuration, logger: RecordedCluster.logger) { client in
+                // The client checks a node with this statement. Once it is compiled, it needs no page.
+                _ = try await client.value("SELECT 1", as: Int.self, options: .init(readConsistency: .local))
+                var results = client.observe {
+                    try await $0.value("SELECT count(*) FROM t WHERE id = 1 AND v = 'paid'", as: Int.self)
+                }.makeAsyncIterator()
+                #expect(try await results.next() == 0)
+                try RepairCluster.changeValue(in: cluster.directory(3) + "/databases/test")
+                _ = try await ClusterVerification(members: [cluster.addresses[2]])
+                try #require(!cluster.logged("A file is damaged").isEmpty)
+                try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1")
+                #expect(try await results.next() == 1)
+            }
+        }
+    }
+
     @Test func copyThatDiffersAtTheUpgradeIsKept() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.stop(1, 2, 3)
