@@ -90,7 +90,11 @@ final class Member: Sendable {
             self.start = start
             let newest = start.configurations.last?.configuration
             let cluster = try newest.flatMap { try directory.identity()?.cluster(with: $0) }
-            let greeter = Greeter(node, cluster: cluster, logger: logger, failed: failed) { [weak directory] in
+            var greeted = node
+            if cluster == nil, directory.isRepairing {
+                (greeted.isRepairing, greeted.formerCluster) = (true, directory.formerCluster)
+            }
+            let greeter = Greeter(greeted, cluster: cluster, logger: logger, failed: failed) { [weak directory] in
                 // Connections that are closing must not keep the directory locked.
                 try directory?.setCluster($0)
             }

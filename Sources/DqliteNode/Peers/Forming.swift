@@ -10,6 +10,9 @@ struct Forming: Sendable {
 
     private static let firstPause = Duration.milliseconds(50)
     private static let longestPause = Duration.seconds(1)
+    /// The reason why a node in repair takes no part in creating a cluster (rule 45).
+    private static let repair =
+        "this node is being repaired, and no member of its cluster responds; delete nothing, and see docs/damage.md"
 
     /// Waits until this node belongs to a cluster. If the nodes in the list cannot form one, stops this node and throws
     /// the reason.
@@ -19,6 +22,9 @@ struct Forming: Sendable {
         var founders = self.founders
         while true {
             founders = await founders.refreshed()
+            if self.member.greeter.node.isRepairing {
+                founders = Founders(founders.list, discovery: founders.discovery, obstacle: Self.repair)
+            }
             self.member.greeter.setList(checksum: founders.checksum)
             let start = ContinuousClock.now
             let responses = await self.ask(founders)

@@ -10,6 +10,7 @@ import Synchronization
 ///
 /// A node without a cluster joins the first cluster whose members contact it. After that, it rejects nodes of other
 /// clusters. Until it has a configuration, it can still move to a cluster that was recovered from the first one.
+/// A node in repair is not new: it reports no list of members, and joins no unrelated cluster (rule 45).
 package final class Greeter: Sendable {
     /// The identity of this node, and its settings for greetings.
     package struct Node: Sendable {
@@ -26,6 +27,15 @@ package final class Greeter: Sendable {
         var listChecksum: UInt64 = 0
         /// The newest version that the node supports.
         var version = ClusterVersion.newest
+        /// Whether the node has set its old files aside, and has started without a cluster.
+        var isRepairing = false
+        /// The cluster to which these files belong, or `nil` if it is not known.
+        var formerCluster: ClusterID?
+
+        /// Returns `false` if the node's old files belong neither to a cluster, nor to one from which it was recovered.
+        func mayJoin(_ cluster: ClusterID) -> Bool {
+            self.formerCluster.map { cluster == $0 || cluster.isRecovered(from: $0) } ?? true
+        }
 
         package init(
             id: UInt64, address: String, directory: DirectoryID, secret: [UInt8]? = nil, needsSecret: Bool = false,
@@ -128,7 +138,7 @@ package final class Greeter: Sendable {
         // Only members of the cluster need to know that this node is joining it.
         hello.cluster = side == .connecting && id != 0 ? self.cluster : self.configuredCluster
         hello.directoryID = self.node.directory.rawValue
-        hello.listChecksum = self.state.withLock { $0.listChecksum }
+        hello.listChecksum = self.node.isRepairing ? 0 : self.state.withLock { $0.listChecksum }
         hello.nonce = (0..<Greeting.nonceSize).map { _ in UInt8.random(in: 0...255, using: &random) }
         hello.address = self.node.address
         hello.newestVersion = UInt64(self.node.version.rawValue)
@@ -155,6 +165,7 @@ package final class Greeter: Sendable {
             if side == .accepting, other.expectedID != 0 { throw .noCluster }
             return
         }
+        guard self.cluster != nil || self.node.mayJoin(theirs) else { throw .notFormerCluster(theirs) }
         // The other node may expect another node, which had this node's address before.
         let expectsThisNode = side == .accepting && other.expectedID == self.node.id
         let (own, isAlone, isConfigured, listChecksum) = self.state.withLock { state in

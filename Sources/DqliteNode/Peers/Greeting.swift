@@ -142,6 +142,8 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
     /// The other node wants to send messages, but belongs to no cluster.
     case noCluster
     case otherCluster(ClusterID, own: ClusterID)
+    /// This node is in repair, and its old files do not belong to the other node's cluster.
+    case notFormerCluster(ClusterID)
     /// The other node does not support the version of this node's cluster.
     case olderNode(supported: ClusterVersion, required: ClusterVersion)
     /// The other node has sent an entry that this node could not apply.
@@ -174,6 +176,9 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
         case .newerEntry(let index):
             "entry \(index) was written by a newer version, so this node stores no more entries; upgrade this node"
         case .noCluster: "the other node belongs to no cluster yet"
+        case .notFormerCluster(let other):
+            "this node is being repaired, and its old files do not belong to the other node's cluster \(other); "
+                + "delete nothing, and see docs/damage.md"
         case .otherCluster(let other, let own):
             "the other node belongs to cluster \(other), and this node to cluster \(own); keep the node whose data "
                 + "you need, move the data directory of the other one aside, and start it again"

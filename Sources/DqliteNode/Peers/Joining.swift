@@ -79,6 +79,12 @@ struct Joining: Sendable {
         try await self.untilDone("Cannot join the cluster; retrying") {
             let (leader, leaderAddress) = try await Self.leader(of: seeds(), self.member.configuration)
             defer { leader.close() }
+            if self.member.greeter.cluster == nil, self.member.greeter.node.formerCluster != nil,
+                let cluster = try await self.member.introduce(to: leaderAddress).cluster,
+                !self.member.greeter.node.mayJoin(cluster)
+            {
+                throw PeerError.notFormerCluster(cluster)
+            }
             let servers = try await Self.members(leader)
             let own = servers.first { $0.serverID == self.id }
             if let own, own.address != self.member.address {

@@ -1,4 +1,6 @@
+import DqliteLog
 import DqliteProtocol
+import DqliteRaft
 
 #if canImport(Glibc)
     import Glibc
@@ -14,6 +16,10 @@ extension DataDirectory {
     var moving: String { self.path + "/damaged-moving" }
     /// The path of the old files until the repair is finished.
     var damaged: String { self.path + "/damaged" }
+    /// The path of the old files while they are being removed. A start finishes the removal.
+    private var removing: String { self.path + "/damaged-removing" }
+    /// The folder among the old files for a fresh copy that was damaged too.
+    private static let again = "/again"
     /// An empty file among the old ones, which says that they must be kept after the repair.
     private static let keep = "/keep"
 
@@ -22,6 +28,15 @@ extension DataDirectory {
 
     /// The ID that the node had before it set its files aside, or `nil` if it is not known.
     var formerID: UInt64? { try? DataDirectory(reading: self.damaged).identity()?.nodeID }
+
+    /// The cluster to which the old files belong, or `nil` if neither their identity nor their log tells. Blocks on
+    /// disk I/O.
+    var formerCluster: ClusterID? {
+        let stored = Log.readableConfigurations(ofDirectory: self.damaged + "/log")
+        let configuration = (try? stored.last?.decoded()) ?? Configuration()
+        let identity = try? DataDirectory(reading: self.damaged).identity()
+        return identity?.cluster(with: configuration) ?? configuration.cluster
+    }
 
     /// Moves the identity and all data into ``damaged``. Blocks on disk I/O.
     func setAside(_ damage: Damage) throws(SnapshotError) {
@@ -37,8 +52,10 @@ extension DataDirectory {
         try self.finishSettingAside()
     }
 
-    /// Finishes ``setAside(_:)`` if a crash has interrupted it. Blocks on disk I/O.
+    /// Finishes ``setAside(_:)`` or ``finishRepair(in:)`` if a crash has interrupted it. Blocks on disk I/O.
     func finishSettingAside() throws(SnapshotError) {
+        // Files that cannot be removed must not prevent the start.
+        try? SnapshotFiles.removeTree(self.removing)
         guard try SnapshotFiles.exists(self.moving) else { return }
         for name in ["/identity", "/log", "/databases", "/checksums", "/installing"] {
             let path = self.path + name
@@ -50,26 +67,30 @@ extension DataDirectory {
         try SnapshotFiles.syncDirectory(self.moving)
         try SnapshotFiles.syncDirectory(self.path)
         // If the fresh copy is damaged too, the first files still matter most.
-        let target = self.isRepairing ? self.damaged + "/again" : self.damaged
+        let target = self.isRepairing ? self.damaged + Self.again : self.damaged
         try SnapshotFiles.removeTree(target)
         try SnapshotFiles.rename(self.moving, to: target)
         try SnapshotFiles.syncDirectory(self.path)
     }
 
-    /// Removes the old files, unless they must be kept. Blocks on disk I/O.
+    /// Removes the old files, unless they differ from the other copies, or are not known to belong to the cluster.
+    /// Blocks on disk I/O.
     ///
+    /// - Parameter cluster: The cluster with which the node has caught up.
     /// - Returns: The path of the files, or `nil` if they were removed.
-    func finishRepair() throws(SnapshotError) -> String? {
-        var kept: String?
-        if try SnapshotFiles.exists(self.damaged + Self.keep) {
-            var number = 1
-            while try SnapshotFiles.exists("\(self.path)/differing-\(number)") { number += 1 }
-            kept = "\(self.path)/differing-\(number)"
-            try SnapshotFiles.rename(self.damaged, to: "\(self.path)/differing-\(number)")
-        } else {
-            try SnapshotFiles.removeTree(self.damaged)
+    func finishRepair(in cluster: ClusterID) throws(SnapshotError) -> String? {
+        var mustKeep = self.formerCluster != cluster
+        for folder in [self.damaged, self.damaged + Self.again] where try SnapshotFiles.exists(folder + Self.keep) {
+            mustKeep = true
         }
+        var number = 1
+        while try SnapshotFiles.exists("\(self.path)/differing-\(number)") { number += 1 }
+        let kept = mustKeep ? "\(self.path)/differing-\(number)" : nil
+        // Rename the files before removing them, because a part of them might no longer name its cluster.
+        try SnapshotFiles.removeTree(self.removing)
+        try SnapshotFiles.rename(self.damaged, to: kept ?? self.removing)
         try SnapshotFiles.syncDirectory(self.path)
+        try SnapshotFiles.removeTree(self.removing)
         return kept
     }
 

@@ -89,11 +89,13 @@ extension DqliteNode {
 }
 
 extension Member {
-    /// Waits until this node has a complete, intact copy and its role again, and then removes its old files.
+    /// Waits until this node has a complete, intact copy and its role again, and then removes its old files if
+    /// they belong to the same cluster.
     func finishRepair() async throws {
         while await !self.hasCaughtUp { try await Task.sleep(for: .milliseconds(200)) }
+        guard let cluster = self.greeter.cluster else { return }
         do {
-            guard let kept = try await DqliteNode.blocking({ try self.directory.finishRepair() }) else {
+            guard let kept = try await DqliteNode.blocking({ try self.directory.finishRepair(in: cluster) }) else {
                 return self.logger.notice("This node is repaired, and has removed its damaged files")
             }
             self.logger.warning(

@@ -71,7 +71,9 @@ import Testing
         #expect(self.step(a, self.node("b:1")) == .wait("c:1 does not respond"))
         var c = self.node("c:1")
         c.listChecksum = 7
-        #expect(self.step(a, self.node("b:1"), c) == .wait("c:1 has a different list of members, or none"))
+        #expect(
+            self.step(a, self.node("b:1"), c)
+                == .wait("c:1 has a different list of members or none, or is being repaired"))
     }
 
     @Test func nodeJoinsExistingCluster() {

@@ -53,7 +53,8 @@ import Testing
             #expect(Set(try files.contentsOfDirectory(atPath: path)).subtracting(["lock", "tmp"]) == ["damaged"])
             #expect(try PlainSQLite.rows(in: path + "/damaged/databases/test", "SELECT count(*) FROM t") == ["2000"])
             #expect(directory.formerID == id)
-            #expect(try directory.finishRepair().map { files.fileExists(atPath: $0 + "/log") } ?? false == isDifference)
+            let kept = try directory.finishRepair(in: #require(directory.formerCluster))
+            #expect(kept.map { files.fileExists(atPath: $0 + "/log") } ?? false == isDifference)
             #expect(!directory.isRepairing)
         }
     }
