@@ -22,7 +22,7 @@ struct MemberCommand: AsyncParsableCommand {
         // Ctrl-C also sends SIGINT to this process. Ignore the signal, because the demo stops the process.
         signal(SIGINT, SIG_IGN)
         signal(SIGPIPE, SIG_IGN)
-        LoggingSystem.bootstrap { label in StreamLogHandler.standardError(label: label) }
+        DqliteLogOutput.bootstrap()
         var logger = Logger(label: "member-\(self.id)")
         logger.logLevel = .notice
 

@@ -21,7 +21,7 @@ struct NodeCommand: AsyncParsableCommand {
         abstract: "Run a node.",
         discussion: """
             Prints the line "READY id=… pid=… address=…" to standard output when the node accepts requests, and logs \
-            to standard error. To stop the node, send SIGTERM or SIGINT.
+            to standard error. To stop the node, send SIGTERM or SIGINT. It ignores SIGHUP.
 
             Each flag has an environment variable, such as DQLITE_MEMBERS for --members, and DQLITE_DATA for \
             --data-dir. Flags override variables. Write sizes as 4096, 64KiB, 256MiB, or 1GiB, and durations as \
@@ -44,24 +44,30 @@ struct NodeCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        // Hooks send SIGHUP after renewing a certificate or rotating a log. The node rereads its files by itself.
+        signal(SIGHUP, SIG_IGN)
+        // The reader of the log may end before the node has opened its first socket.
+        signal(SIGPIPE, SIG_IGN)
         Self.raiseDescriptorLimit()
         DqliteNode.limitSQLiteMemory(to: self.settings.node.storage.maximumSQLMemory)
         // With fewer event loops, concurrent requests share more system calls. Databases and the log have their own
         // threads.
         NIOSingletons.groupLoopCountSuggestion = max(1, System.coreCount / 2)
-        LoggingSystem.bootstrap { label in StreamLogHandler.standardError(label: label) }
+        DqliteLogOutput.bootstrap()
         var logger = Logger(label: "dqlite")
         if let level = self.settings.logLevel { logger.logLevel = level }
         self.settings.logWarnings(to: logger)
         let node = DqliteNode(configuration: self.settings.node, logger: logger)
         let group = ServiceGroup(
             services: [node], gracefulShutdownSignals: [.sigterm, .sigint], logger: logger)
+        let output = DqliteLogOutput(descriptor: STDOUT_FILENO)
+        defer { output.flush() }
         do {
-            async let announced: Void = Self.announce(node)
+            async let announced: Void = Self.announce(node, on: output)
             try await group.run()
             _ = try? await announced
         } catch {
-            Self.write("dqlite: \(error)\n", to: STDERR_FILENO)
+            DqliteLogOutput.standardError.write("dqlite: \(error)\n")
             throw ExitCode.failure
         }
     }
@@ -95,21 +101,9 @@ struct NodeCommand: AsyncParsableCommand {
         return variables
     }
 
-    private static func announce(_ node: DqliteNode) async throws {
+    private static func announce(_ node: DqliteNode, on output: DqliteLogOutput) async throws {
         let address = try await node.waitUntilReady()
         guard let id = node.status?.id else { return }
-        self.write("READY id=\(id) pid=\(getpid()) address=\(address)\n", to: STDOUT_FILENO)
-    }
-
-    /// Writes the text immediately, without buffering it.
-    private static func write(_ line: String, to descriptor: CInt) {
-        var bytes = Array(line.utf8)[...]
-        while !bytes.isEmpty {
-            let count = bytes.withUnsafeBytes { systemWrite(descriptor, $0.baseAddress, $0.count) }
-            guard count > 0 || errno == EINTR else { return }
-            bytes = bytes.dropFirst(max(0, count))
-        }
+        output.write("READY id=\(id) pid=\(getpid()) address=\(address)\n")
     }
 }
-
-private let systemWrite: @Sendable (CInt, UnsafeRawPointer?, Int) -> Int = { write($0, $1, $2) }

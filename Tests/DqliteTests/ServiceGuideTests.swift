@@ -1,5 +1,6 @@
 import Dqlite
 import DqliteServerStores
+import Foundation
 import Logging
 import ServiceLifecycle
 import TestSupport
@@ -12,6 +13,12 @@ struct ServiceGuideTests {
     @Test func pageShowsOnlyExamplesOfThisFile() throws {
         let page = try DocumentationPage("docs/services.md")
         #expect(try page.examples(missingFrom: ["Tests/DqliteTests/ServiceGuideTests.swift"]) == [])
+    }
+
+    /// This is only compiled, because it changes the whole process. `ProcessEventTests` runs the same in `dqlite node`.
+    private func prepareProcess() {
+        DqliteLogOutput.bootstrap()
+        signal(SIGHUP, SIG_IGN)
     }
 
     @Test func examplesWork() async throws {
