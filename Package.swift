@@ -245,7 +245,7 @@ let package = Package(
             path: "Generator/DqliteQueriesPlugin"),
 
         // Test programs that run nodes in separate processes.
-        .target(name: "NodeProcess", path: "Tests/NodeProcess", swiftSettings: settings),
+        .target(name: "NodeProcess", dependencies: ["CSQLite"], path: "Tests/NodeProcess", swiftSettings: settings),
         .executableTarget(
             name: "crash-test",
             dependencies: [
@@ -259,7 +259,7 @@ let package = Package(
         .executableTarget(
             name: "torture",
             dependencies: [
-                "CSQLite", "Dqlite", "DqliteFraming", "DqliteProtocol", "NodeProcess", "TestSupport", "TortureChecks",
+                "Dqlite", "DqliteFraming", "DqliteProtocol", "NodeProcess", "TestSupport", "TortureChecks",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),

@@ -1,3 +1,4 @@
+import NodeProcess
 import TestSupport
 import TortureChecks
 

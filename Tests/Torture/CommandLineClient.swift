@@ -1,3 +1,4 @@
+import NodeProcess
 import Synchronization
 import TortureChecks
 

@@ -1,6 +1,7 @@
 import DqliteClient
 import Logging
 import NIOCore
+import NodeProcess
 import TortureChecks
 
 /// Checks that all nodes have identical databases at the end of a run.

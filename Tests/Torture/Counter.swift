@@ -2,6 +2,7 @@ import ArgumentParser
 import Dqlite
 import Foundation
 import Logging
+import NodeProcess
 import TestSupport
 import TortureChecks
 

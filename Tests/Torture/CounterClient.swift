@@ -1,4 +1,5 @@
 import Dqlite
+import NodeProcess
 
 /// Increments a counter with the default settings, and never repeats a call itself.
 struct CounterClient: Sendable {

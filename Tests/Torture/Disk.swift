@@ -1,4 +1,5 @@
 import Foundation
+import NodeProcess
 
 #if canImport(Glibc)
     import Glibc

@@ -4,6 +4,7 @@ import DqliteProtocol
 import Logging
 import NIOCore
 import NIOPosix
+import NodeProcess
 import TestSupport
 import TortureChecks
 

@@ -1,5 +1,6 @@
 import Dqlite
 import Foundation
+import NodeProcess
 import TestSupport
 
 /// A database in a node's process, or a remote client.

@@ -1,6 +1,7 @@
 import DqliteClient
 import Foundation
 import Logging
+import NodeProcess
 
 /// Runs a remote ``ReadClient``, and collects the journals of those in the nodes' processes.
 struct ReadScenario: Sendable {

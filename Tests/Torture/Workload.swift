@@ -1,4 +1,5 @@
 import DqliteClient
+import NodeProcess
 import TestSupport
 import TortureChecks
 

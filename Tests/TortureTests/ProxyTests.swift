@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import NIOPosix
+import NodeProcess
 import Testing
 import TortureChecks
 

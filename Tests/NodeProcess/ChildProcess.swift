@@ -1,5 +1,4 @@
 import Foundation
-import NodeProcess
 import Synchronization
 
 #if canImport(Glibc)
@@ -11,12 +10,12 @@ import Synchronization
 #endif
 
 /// A process that this program has started. Waiting for its exit does not block a thread.
-final class ChildProcess: Sendable {
-    let id: pid_t
+package final class ChildProcess: Sendable {
+    package let id: CInt
     private let exit = Mutex<CInt?>(nil)
 
     /// - Parameter output: The file to which the process's output is appended.
-    init(_ executable: String, _ arguments: [String], output: String) throws {
+    package init(_ executable: String, _ arguments: [String], output: String) throws {
         self.id = try spawnProcess(executable, arguments) { actions in
             posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
             posix_spawn_file_actions_addopen(&actions, 1, output, O_WRONLY | O_CREAT | O_APPEND, 0o644)
@@ -28,7 +27,7 @@ final class ChildProcess: Sendable {
     }
 
     /// The status from `waitpid`, or `nil` if the process is still running.
-    var status: CInt? {
+    package var status: CInt? {
         self.exit.withLock { exit in
             if exit == nil {
                 var status: CInt = 0
@@ -39,7 +38,7 @@ final class ChildProcess: Sendable {
     }
 
     /// Sends a signal to the process, unless it has exited.
-    func signal(_ number: CInt) {
+    package func signal(_ number: CInt) {
         // The system does not reuse the process ID before `waitpid` has returned the status.
         self.exit.withLock { exit in
             if exit == nil { _ = systemKill(self.id, number) }
@@ -49,7 +48,7 @@ final class ChildProcess: Sendable {
     /// Waits until the process has exited.
     ///
     /// - Returns: The status from `waitpid`, or `nil` after the timeout.
-    func waitForExit(timeout: Duration) async -> CInt? {
+    package func waitForExit(timeout: Duration) async -> CInt? {
         let deadline = ContinuousClock.now + timeout
         while true {
             if let status = self.status { return status }
@@ -59,23 +58,23 @@ final class ChildProcess: Sendable {
     }
 
     /// Kills the process with SIGKILL and waits until it has exited.
-    func kill() async {
+    package func kill() async {
         self.signal(SIGKILL)
         _ = await self.waitForExit(timeout: .seconds(60))
     }
 }
 
-private let systemKill: @Sendable (pid_t, CInt) -> CInt = { Glibc.kill($0, $1) }
+private let systemKill: @Sendable (pid_t, CInt) -> CInt = { kill($0, $1) }
 
 /// Returns a description of a status from `waitpid`.
-func exitDescription(_ status: CInt) -> String {
+package func exitDescription(_ status: CInt) -> String {
     let signal = status & 0x7f
     return signal == 0 ? "exit code \(status >> 8 & 0xff)" : "signal \(signal)"
 }
 
 /// Sleeps for a duration, or until the task is canceled. In a canceled task, a short pause still takes a millisecond,
 /// so that polling loops do not use a whole CPU.
-func pause(_ duration: Duration) async {
+package func pause(_ duration: Duration) async {
     let deadline = ContinuousClock.now + duration
     do {
         try await Task.sleep(until: deadline)
