@@ -1,6 +1,6 @@
 # Each target installs the packages that it needs, or prints what to install. `make help` shows the text after `##`.
 .PHONY: help demo example service test test-long lint format generate check-schema simulate torture crash-test
-.PHONY: check-api documentation compare-queries fuzz interop benchmark install install-c test-c
+.PHONY: check-api documentation compare-queries fuzz interop benchmark install install-c test-c soak
 
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
@@ -78,6 +78,13 @@ torture: ## Run a real cluster under faults and check what clients saw (MINUTES=
 crash-test: ## Repeatedly kill a node under load, and check its data (KILLS=200)
 	@scripts/install-dependencies sqlite protobuf
 	@scripts/crash-test --kills $(or $(KILLS),200)
+
+# SEED=N, PAGES_PER_SECOND=N, SMALL_BOUNDS=yes, and RELEASED_COMMIT=COMMIT are optional.
+soak: ## Run a real cluster without a pause, and check that nothing keeps growing (MINUTES=10)
+	@scripts/install-dependencies sqlite
+	@scripts/soak --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED)) \
+	    $(if $(PAGES_PER_SECOND),--pages-per-second $(PAGES_PER_SECOND)) \
+	    $(if $(filter-out no,$(SMALL_BOUNDS)),--small-bounds)
 
 compare-queries: ## Compare inferred types with the results of random statements (SECONDS=60)
 	@scripts/install-dependencies sqlite pip

@@ -268,8 +268,20 @@ let package = Package(
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
             path: "Tests/Torture", swiftSettings: settings),
+        .target(name: "SoakChecks", dependencies: ["TestSupport"], path: "Tests/SoakChecks", swiftSettings: settings),
+        .executableTarget(
+            name: "soak",
+            dependencies: [
+                "BenchmarkSupport", "DqliteClient", "DqliteProtocol", "NodeProcess", "SoakChecks", "TestSupport",
+                .product(name: "ArgumentParser", package: "swift-argument-parser"),
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+            ],
+            path: "Tests/Soak", swiftSettings: settings),
 
         // Tests.
+        .testTarget(
+            name: "SoakTests", dependencies: ["NodeProcess", "SoakChecks", "TestSupport"], swiftSettings: settings),
         .testTarget(
             name: "TortureTests",
             dependencies: [

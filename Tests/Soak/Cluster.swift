@@ -1,0 +1,87 @@
+import DqliteClient
+import Foundation
+import NodeProcess
+import TestSupport
+
+/// Three nodes in separate processes, on the loopback interface.
+struct Cluster: Sendable {
+    struct Node: Sendable {
+        let name: String
+        let address: DqliteAddress
+        let dataDirectory: String
+        let log: String
+        let process: ChildProcess
+
+        var output: String { (try? String(contentsOfFile: self.log, encoding: .utf8)) ?? "" }
+
+        func failure(_ what: String) -> Failure {
+            let lines = self.output.split(separator: "\n").suffix(10).joined(separator: "\n")
+            return Failure("\(self.name) \(what); its last output:\n\(lines)")
+        }
+    }
+
+    let directory: String
+    /// The size up to which the log of a node may grow, in bytes.
+    let maximumLogSize: Int
+    private(set) var nodes: [Node] = []
+
+    /// The directory in which the nodes save their scheduled backups.
+    var backupDirectory: String { self.directory + "/backups" }
+
+    private static let smallBounds = [
+        "--checkpoint-pages", "256", "--checkpoint-idle-limit", "2s", "--soft-memory-limit", "4MiB",
+        "--memory-limit", "32MiB", "--maximum-log-size", "128MiB", "--log-segment-size", "4MiB",
+    ]
+
+    /// Starts the nodes, and kills those that still run after `body`.
+    static func withCluster(
+        program: String, in directory: String, smallBounds: Bool, _ body: (Cluster) async throws -> Void
+    ) async throws {
+        var cluster = Cluster(directory: directory, maximumLogSize: smallBounds ? 128 << 20 : 1 << 30)
+        defer { for node in cluster.nodes { node.process.signal(SIGKILL) } }
+        let addresses = (0..<3).map { _ in DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned()) }
+        for (index, address) in addresses.enumerated() {
+            let data = "\(directory)/node-\(index + 1)"
+            let arguments = [
+                "node", "--id", "\(index + 1)", "--address", "\(address)", "--data-dir", data,
+                "--members", addresses.map(\.description).joined(separator: ","),
+                "--backup-dir", cluster.backupDirectory, "--backup-interval", "20s", "--backup-count", "2",
+            ]
+            let log = data + ".log"
+            let process = try ChildProcess(program, arguments + (smallBounds ? Self.smallBounds : []), output: log)
+            cluster.nodes.append(
+                Node(name: "node \(index + 1)", address: address, dataDirectory: data, log: log, process: process))
+        }
+        try await body(cluster)
+    }
+
+    /// Throws if a node has exited.
+    func checkIsRunning() throws {
+        for node in self.nodes {
+            if let status = node.process.status { throw node.failure("has exited with \(exitDescription(status))") }
+        }
+    }
+
+    /// Throws as soon as a node exits or the task is canceled.
+    func watch() async throws {
+        while true {
+            try self.checkIsRunning()
+            try await Task.sleep(for: .milliseconds(500))
+        }
+    }
+
+    /// Stops the nodes. Throws if one does not stop cleanly, or has ever reported damage.
+    func stop() async throws {
+        try self.checkIsRunning()
+        for node in self.nodes { node.process.signal(SIGTERM) }
+        for node in self.nodes {
+            let status = await node.process.waitForExit(timeout: Tally.timeout)
+            guard status == 0 else {
+                throw node.failure("did not stop cleanly (\(status.map(exitDescription) ?? "it still runs"))")
+            }
+            if let alarm = DamageAlarms.lines(in: node.output).first {
+                throw Failure("\(node.name) has reported damage: \(alarm)")
+            }
+        }
+    }
+}
