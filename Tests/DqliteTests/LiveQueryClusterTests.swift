@@ -127,6 +127,19 @@ struct LiveQueryClusterTests {
         }
     }
 
+    /// The first observer keeps the connection open, so that sessions that stay behind would use it up.
+    @Test func observerThatEndsBetweenResultsFreesItsSession() async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, client in
+            try await client.execute("CREATE TABLE event (text)")
+            let observation = client.observe { try await $0.eventCount() }
+            var first = observation.makeAsyncIterator()
+            #expect(try await first.next() == 0)
+            for _ in 0..<400 { for try await _ in observation { break } }
+            try await client.addEvent()
+            #expect(try await first.next() == 1)
+        }
+    }
+
     @Test func misuseAndErrorsEndTheSequence() async throws {
         try await Copies.with { copies in
             let copy = copies[try await copies.roles().followers[0]]

@@ -20,7 +20,11 @@ final class Observer<Value> {
 
     init(_ observation: DqliteObservation<Value>) { self.observation = observation }
 
-    deinit { self.session?.drop() }
+    deinit {
+        // The request that closes the session would wait for the next change, and time out if there is none.
+        if let change = self.change { change.link.cancel(change.id) }
+        self.session?.drop()
+    }
 
     private var client: DqliteClient { self.observation.client }
 
