@@ -45,19 +45,26 @@ int rp_checksums_reserve(rp_checksums *checksums, uint32_t pgno) {
 }
 
 static void set_current(rp_checksums *checksums, uint32_t pgno, uint32_t checksum) {
+    RP_REQUIRE(pgno - 1 < checksums->capacity);
     checksums->sum += rp_digest_term(pgno, checksum) - rp_digest_term(pgno, checksums->current[pgno - 1]);
     checksums->current[pgno - 1] = checksum;
 }
 
-void rp_checksums_set_stored(rp_checksums *checksums, uint32_t pgno, uint32_t checksum) {
+bool rp_checksums_set_stored(rp_database *database, uint32_t pgno, uint32_t checksum) {
+    rp_checksums *checksums = &database->checksums;
     pthread_mutex_lock(&checksums->mutex);
-    checksums->stored[pgno - 1] = checksum;
+    bool is_reserved = pgno - 1 < checksums->capacity;
+    if (is_reserved) checksums->stored[pgno - 1] = checksum;
     checksums->generation++;
     pthread_mutex_unlock(&checksums->mutex);
+    if (!is_reserved) report(database, RP_DAMAGE_OTHER, pgno);
+    return is_reserved;
 }
 
 void rp_checksums_set_stored_pages(rp_checksums *checksums, uint32_t nPage) {
     pthread_mutex_lock(&checksums->mutex);
+    // If the file grows again, it has zeros where nothing is written.
+    for (uint32_t i = nPage; i < checksums->stored_pages && i < checksums->capacity; i++) checksums->stored[i] = 0;
     checksums->stored_pages = nPage;
     checksums->generation++;
     pthread_mutex_unlock(&checksums->mutex);
@@ -71,7 +78,8 @@ static void check_digest(rp_database *database) {
 
 void rp_checksums_apply(rp_database *database, rp_commit entry, uint32_t first_frame) {
     rp_checksums *checksums = &database->checksums;
-    for (uint32_t i = first_frame; i <= entry.mxFrame; i++) {
+    uint32_t mxFrame = rp_frame_at(database->committed->current, entry.position);
+    for (uint32_t i = first_frame; i <= mxFrame; i++) {
         rp_frame *frame = rp_view_frame(database->committed, i);
         uint32_t pgno = get4byte(frame->header);
         if (pgno > entry.nPage) continue;
@@ -79,7 +87,7 @@ void rp_checksums_apply(rp_database *database, rp_commit entry, uint32_t first_f
         set_current(checksums, pgno, rp_image_checksum(page, pgno));
         if (pgno == 1) checksums->is_blank = rp_header_is_blank(page->bytes); // it is never in a spill file
         // An interrupted checkpoint may have written any part of this page.
-        if (entry.index <= checksums->intent) rp_checksums_set_stored(checksums, pgno, CHANGING);
+        if (entry.index <= checksums->intent) rp_checksums_set_stored(database, pgno, CHANGING);
     }
     uint32_t last = checksums->nPage < checksums->capacity ? checksums->nPage : checksums->capacity;
     for (uint32_t pgno = last; pgno > entry.nPage; pgno--) set_current(checksums, pgno, 0);
@@ -130,7 +138,7 @@ static int compute(rp_database *database, const uint8_t header[RP_HEADER_SIZE]) 
     checksums->stored_pages = nPage;
     uint8_t page[RP_PAGE_SIZE] = {0};
     if (!rp_file_exists(&database->file)) {
-        memcpy(page, rp_template_prefix, sizeof rp_template_prefix);
+        rp_blank_page(page);
         checksums->stored[0] = rp_page_checksum(page, 1);
         return SQLITE_OK;
     }

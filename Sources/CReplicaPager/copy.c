@@ -1,4 +1,4 @@
-// Copies of a database, which contain its committed pages as they are when the copy begins. A copy holds a read mark,
+// Copies of a database, which contain its committed pages as they are when the copy begins. A copy has a snapshot,
 // as a reader of SQLite does, but it needs no connection.
 
 #include <stdlib.h>
@@ -7,37 +7,15 @@
 
 struct rp_copy {
     rp_database *database;
-    rp_lock_holder locks;
+    rp_snapshot snapshot;
     uint32_t nPage;
     uint32_t count;
     struct copied_page {
         uint32_t pgno;
         uint32_t frame;
-        rp_page *page; // NULL if the file has it
-    } *pages;          // in ascending order of pgno, then frame
+        rp_page *page;
+    } *pages; // in ascending order of pgno, then frame
 };
-
-// Locks a read mark for the snapshot that ends at mxFrame, like walTryBeginRead(). The caller holds the apply mutex, so
-// the snapshot is the newest one. Returns SQLITE_BUSY if older snapshots use all marks.
-static int lock_mark(rp_wal_index *index, rp_lock_holder *holder, uint32_t mxFrame) {
-    WalCkptInfo *info = rp_wal_index_ckpt_info(index);
-    int slot = 0;
-    pthread_mutex_lock(&index->mutex);
-    for (int i = 1; i < WAL_NREADER; i++) {
-        uint8_t lock = (uint8_t)(1u << WAL_READ_LOCK(i));
-        if (index->exclusive & lock) continue;
-        bool matches = __atomic_load_n(&info->aReadMark[i], __ATOMIC_RELAXED) == mxFrame;
-        if (matches || (slot == 0 && index->shared[WAL_READ_LOCK(i)] == 0)) slot = i;
-        if (matches) break;
-    }
-    if (slot > 0) {
-        __atomic_store_n(&info->aReadMark[slot], mxFrame, __ATOMIC_RELAXED);
-        index->shared[WAL_READ_LOCK(slot)]++;
-        holder->shared |= (uint8_t)(1u << WAL_READ_LOCK(slot));
-    }
-    pthread_mutex_unlock(&index->mutex);
-    return slot > 0 ? SQLITE_OK : SQLITE_BUSY;
-}
 
 static int by_page_and_frame(const void *a, const void *b) {
     const struct copied_page *x = a, *y = b;
@@ -54,26 +32,23 @@ int rp_copy_begin(rp_database *database, rp_copy **out) {
     copy->database = database;
     pthread_mutex_lock(&database->apply);
     WalIndexHdr header = rp_wal_index_header(&view->index);
-    int rc = SQLITE_OK;
-    copy->pages = malloc((size_t)(header.mxFrame + 1) * sizeof *copy->pages);
-    if (copy->pages == NULL) rc = SQLITE_NOMEM;
-    if (rc == SQLITE_OK) rc = lock_mark(&view->index, &copy->locks, header.mxFrame);
-    if (rc == SQLITE_OK) {
+    uint32_t nBackfill = rp_wal_index_nBackfill(&view->index);
+    copy->nPage = header.nPage;
+    copy->count = header.mxFrame - nBackfill;
+    copy->pages = malloc((size_t)(copy->count + 1) * sizeof *copy->pages);
+    if (copy->pages != NULL) {
+        rp_snapshot_open(view, &copy->snapshot);
         atomic_fetch_add(&database->connections, 1); // keeps the database open
-        copy->nPage = header.nPage;
-        copy->count = header.mxFrame;
-        for (uint32_t i = 0; i < header.mxFrame; i++) {
-            rp_frame *frame = rp_view_frame(view, i + 1);
-            rp_page *page = atomic_load_explicit(&frame->page, memory_order_acquire);
-            if (page != NULL) rp_page_retain(page);
-            copy->pages[i] = (struct copied_page){get4byte(frame->header), i + 1, page};
+        for (uint32_t i = 0; i < copy->count; i++) {
+            rp_frame *frame = rp_view_frame(view, nBackfill + 1 + i);
+            rp_page *page = rp_page_retain(atomic_load_explicit(&frame->page, memory_order_acquire));
+            copy->pages[i] = (struct copied_page){get4byte(frame->header), i, page};
         }
     }
     pthread_mutex_unlock(&database->apply);
-    if (rc != SQLITE_OK) {
-        free(copy->pages);
+    if (copy->pages == NULL) {
         free(copy);
-        return rc;
+        return SQLITE_NOMEM;
     }
     qsort(copy->pages, copy->count, sizeof *copy->pages, by_page_and_frame);
     *out = copy;
@@ -99,7 +74,7 @@ int rp_copy_read(const rp_copy *copy, uint32_t first, uint32_t count, void *byte
     uint8_t *to = bytes;
     for (uint32_t pgno = first; pgno < first + count; pgno++, to += RP_PAGE_SIZE) {
         const struct copied_page *found = newest(copy, pgno);
-        if (found != NULL && found->page != NULL) {
+        if (found != NULL) {
             int rc = rp_page_read(found->page, to);
             if (rc != SQLITE_OK) return rc;
             continue;
@@ -114,10 +89,7 @@ int rp_copy_read(const rp_copy *copy, uint32_t first, uint32_t count, void *byte
 
 void rp_copy_end(rp_copy *copy) {
     if (copy == NULL) return;
-    rp_wal_index *index = &copy->database->committed->index;
-    for (int i = 1; i < WAL_NREADER; i++) {
-        if (copy->locks.shared >> WAL_READ_LOCK(i) & 1) rp_wal_index_unlock(index, &copy->locks, WAL_READ_LOCK(i), 1);
-    }
+    rp_snapshot_close(copy->database->committed, &copy->snapshot);
     for (uint32_t i = 0; i < copy->count; i++) rp_page_release(copy->pages[i].page);
     free(copy->pages);
     atomic_fetch_sub(&copy->database->connections, 1);

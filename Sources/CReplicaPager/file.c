@@ -123,6 +123,11 @@ static int sync_directory(rp_file *file) {
     return rc;
 }
 
+void rp_blank_page(uint8_t page[RP_PAGE_SIZE]) {
+    memset(page, 0, RP_PAGE_SIZE);
+    memcpy(page, rp_template_prefix, sizeof rp_template_prefix);
+}
+
 // Opens and locks the file. If the file is shorter than one page, writes an empty database.
 static int open_file(rp_file *file, int flags) {
     int fd = open(file->path, flags | O_RDWR | O_CLOEXEC, 0644);
@@ -138,8 +143,8 @@ static int open_file(rp_file *file, int flags) {
         rc = SQLITE_IOERR_FSTAT;
     } else if (status.st_size < RP_PAGE_SIZE) {
         // The file is new, or its creation was interrupted. An existing database has at least one page.
-        uint8_t page[RP_PAGE_SIZE] = {0};
-        memcpy(page, rp_template_prefix, sizeof rp_template_prefix);
+        uint8_t page[RP_PAGE_SIZE];
+        rp_blank_page(page);
         rc = write_all(file, fd, page, sizeof page, 0);
         if (rc == SQLITE_OK && file->calls.fdatasync(file->calls.context, fd) != 0) rc = SQLITE_IOERR_FSYNC;
     }

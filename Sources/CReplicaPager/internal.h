@@ -27,6 +27,7 @@
 #define DEFECT_CHANGE_COUNTER_RESET 6
 #define DEFECT_SHED_PAST_BACKFILL 7
 #define DEFECT_FREES_UNDER_SNAPSHOTS 8
+#define DEFECT_REUSES_HALF_UNDER_SNAPSHOTS 9
 #ifndef RP_DEFECT
 #define RP_DEFECT DEFECT_NONE
 #endif
@@ -35,6 +36,10 @@
 #ifndef RP_CAPTURE_DELAY
 #define RP_CAPTURE_DELAY 0
 #endif
+
+// Ends the process instead of accessing memory out of bounds, in release builds too. No input can cause this.
+#define RP_REQUIRE(condition) ((condition) ? (void)0 : rp_fail(#condition, __FILE__, __LINE__))
+_Noreturn void rp_fail(const char *condition, const char *file, int line);
 
 #define LOCK_BYTE_PAGE (0x40000000 / RP_PAGE_SIZE + 1) // SQLite never stores data in this page
 
@@ -104,50 +109,36 @@ typedef struct WalCkptInfo {
     uint32_t notUsed0;
 } WalCkptInfo;
 
-#define READMARK_NOT_USED 0xffffffffu
 #define WAL_WRITE_LOCK 0
 #define WAL_CKPT_LOCK 1
 #define WAL_RECOVER_LOCK 2
 #define WAL_READ_LOCK(I) (3 + (I))
-#define WAL_READ_LOCKS 0xf8u // bits of WAL_READ_LOCK(0) to WAL_READ_LOCK(4)
 #define WALINDEX_PGSZ 32768
-#define HASHTABLE_NPAGE 4096 // frames per region; the first region has fewer
+#define HASHTABLE_NPAGE 4096     // frames per region
+#define HASHTABLE_NPAGE_ONE 4062 // frames in the first region, which also has the header
 
-// The maximum number of frames in a view, which is enough for two of the largest transactions. Because of this limit,
-// the tables of regions have a fixed size and never move, so readers need no lock.
-#define MAXIMUM_REGIONS (2 * RP_MAXIMUM_TRANSACTION_PAGES / HASHTABLE_NPAGE + 64)
-#define MAXIMUM_FRAMES ((uint32_t)(MAXIMUM_REGIONS - 1) * HASHTABLE_NPAGE)
-
-// The WAL-index locks that a connection holds: one bit per lock.
-typedef struct rp_lock_holder {
-    uint8_t shared;
-    uint8_t exclusive;
-} rp_lock_holder;
+// The maximum number of frames in a half of a WAL, which is enough for two of the largest transactions. Because of this
+// limit, the tables of regions have a fixed size and never move, so readers need no lock.
+#define HALF_REGIONS (2 * RP_MAXIMUM_TRANSACTION_PAGES / HASHTABLE_NPAGE + 64)
+#define MAXIMUM_FRAMES ((uint32_t)(HALF_REGIONS - 1) * HASHTABLE_NPAGE)
+#define MAXIMUM_REGIONS (2 * HALF_REGIONS)
+// The frames of the second half follow this number, which is the last one of a region and belongs to no frame.
+#define SECOND_BASE (MAXIMUM_FRAMES + HASHTABLE_NPAGE_ONE)
 
 typedef struct rp_wal_index {
-    pthread_mutex_t mutex; // guards the lock table and the list of the view's connections
-    uint32_t shared[SQLITE_SHM_NLOCK];
-    uint8_t exclusive; // one bit per lock
     _Atomic(uint8_t *) regions[MAXIMUM_REGIONS];
 } rp_wal_index;
 
 int rp_wal_index_init(rp_wal_index *index); // allocates the first region
 void rp_wal_index_destroy(rp_wal_index *index);
 uint8_t *rp_wal_index_region(rp_wal_index *index, int number, bool extend); // NULL if missing or out of memory
-int rp_wal_index_reserve(rp_wal_index *index, uint32_t mxFrame);
+int rp_wal_index_reserve(rp_wal_index *index, uint32_t first, uint32_t last);
 void rp_wal_index_append(rp_wal_index *index, uint32_t frame, uint32_t pgno); // call rp_wal_index_reserve first
 WalIndexHdr rp_wal_index_header(rp_wal_index *index); // call this only while nothing can write the header
 uint32_t rp_wal_index_mxFrame(rp_wal_index *index);
-WalCkptInfo *rp_wal_index_ckpt_info(rp_wal_index *index);
 uint32_t rp_wal_index_nBackfill(rp_wal_index *index);
+void rp_wal_index_set_nBackfill(rp_wal_index *index, uint32_t nBackfill);
 void rp_wal_index_publish(rp_wal_index *index, uint32_t mxFrame, uint32_t nPage);
-void rp_wal_index_reset_ckpt_info(rp_wal_index *index, uint32_t mxFrame);
-int rp_wal_index_lock(rp_wal_index *index, rp_lock_holder *holder, int first, int count, bool exclusive);
-void rp_wal_index_unlock(rp_wal_index *index, rp_lock_holder *holder, int first, int count);
-bool rp_wal_index_try_lock_all(rp_wal_index *index, uint8_t slots); // acquires all exclusive locks or none
-void rp_wal_index_unlock_all(rp_wal_index *index, uint8_t slots);
-bool rp_wal_index_has_other_readers(rp_wal_index *index, const rp_lock_holder *holder);
-uint32_t rp_wal_index_lowest_held_mark(rp_wal_index *index); // READMARK_NOT_USED if there are no readers
 
 // MARK: view.c
 
@@ -160,7 +151,20 @@ typedef struct rp_frame {
     uint8_t header[8];       // the page number and the commit size; only WAL recovery would need salts and checksums
 } rp_frame;
 
+// One of the two ranges of frame numbers that a WAL uses in turn. SQLite looks only at frames above the nBackfill with
+// which its snapshot began, so snapshots in different halves never meet.
+//
+// Frame numbers are reused. A *position* counts the frames of a view from its creation, and never decreases.
+typedef struct rp_half {
+    uint32_t base;               // the number before its first frame
+    uint64_t start;              // the position of `base`
+    _Atomic(rp_frame *) *chunks; // NULL, or HALF_REGIONS pointers
+    uint32_t highest;            // no frame above this one has a page; it can exceed mxFrame during a transaction
+    uint32_t shed;               // rp_view_shed has freed the pages of all frames up to this one
+} rp_half;
+
 typedef struct rp_main_file rp_main_file;
+typedef struct rp_snapshot rp_snapshot;
 
 // The database as connections see it: the database file and a WAL on top of it.
 typedef struct rp_view {
@@ -169,28 +173,61 @@ typedef struct rp_view {
     atomic_uint references; // one for the database and one for each connection
     rp_wal_index index;
     uint8_t wal_header[WAL_HDRSIZE];
-    _Atomic(rp_frame *) chunks[MAXIMUM_REGIONS];
-    uint32_t highest; // no frame above this one has a page; it can exceed mxFrame during a transaction
-    uint32_t shed;    // rp_view_shed has freed the pages of all frames up to this one
+    rp_half halves[2];
+
+    pthread_mutex_t mutex; // guards the next four members
+    rp_half *current;      // changes only while the apply mutex is held, too
     rp_main_file *connections;
+    rp_snapshot *snapshots;
+    bool is_write_locked;
+
     // Only for an overlay:
     atomic_bool doomed;
     uint64_t term;
-    uint32_t captured; // frames up to this one are captured and never change; guarded by the overlay mutex
-    rp_spill *spill;   // of the transaction that holds the WRITE lock, or NULL
+    uint32_t captured;   // frames up to this one are captured and never change; guarded by the overlay mutex
+    uint32_t last_frame; // the committed view has room for the pages of all frames up to this one
+    rp_spill *spill;     // of the transaction that holds the WRITE lock, or NULL
 } rp_view;
 
 rp_view *rp_view_create(rp_database *database, rp_view_kind kind);
 void rp_view_release(rp_view *view);
-int rp_view_reserve(rp_view *view, uint32_t mxFrame); // allocates all frames up to mxFrame
-rp_frame *rp_view_frame(rp_view *view, uint32_t number); // NULL if the frame is not reserved
+static inline rp_half *rp_view_other_half(rp_view *view) { return &view->halves[view->current == view->halves]; }
+static inline uint64_t rp_position(const rp_half *half, uint32_t frame) { return half->start + (frame - half->base); }
+static inline uint32_t rp_frame_at(const rp_half *half, uint64_t position) {
+    return half->base + (uint32_t)(position - half->start);
+}
+int rp_half_reserve(rp_half *half, uint32_t count);                // allocates its first `count` frames
+int rp_view_reserve(rp_view *view, rp_half *half, uint64_t count); // also allocates their regions of the WAL-index
+rp_frame *rp_view_find_frame(rp_view *view, uint32_t number);      // NULL if the frame is not reserved
+rp_frame *rp_view_frame(rp_view *view, uint32_t number);           // the frame must be reserved
 void rp_view_set_frame(rp_view *view, uint32_t number, uint32_t pgno, rp_page *page); // takes over the reference
+uint32_t rp_view_append(rp_view *view, uint32_t last, uint32_t pgno, rp_page *page);  // retains and indexes the page
+uint32_t rp_view_append_unsaved(rp_view *view, uint32_t last);
 void rp_view_truncate(rp_view *view, uint32_t mxFrame);
-void rp_view_trim(rp_view *view, uint32_t mxFrame); // no connection may be using the WAL
-void rp_view_shed(rp_view *view, uint32_t last);
+void rp_view_shed(rp_view *view, rp_half *half, uint64_t position);
+bool rp_view_free_other_half(rp_view *view);
+void rp_view_switch(rp_view *view, uint32_t mxFrame, uint32_t nPage);
 static inline bool rp_view_is_doomed(rp_view *view) {
     return atomic_load_explicit(&view->doomed, memory_order_acquire);
 }
+
+// MARK: snapshot.c
+
+// The state of a view that a connection or a copy reads.
+struct rp_snapshot {
+    const rp_half *half; // NULL while it is not open
+    uint64_t position;
+    rp_snapshot *next, **link;
+};
+
+#define NO_SNAPSHOT UINT64_MAX
+
+void rp_snapshot_open(rp_view *view, rp_snapshot *snapshot);
+void rp_snapshot_close(rp_view *view, rp_snapshot *snapshot);   // it need not be open
+bool rp_snapshot_advance(rp_view *view, rp_snapshot *snapshot); // returns `true` if it is the only one
+uint64_t rp_oldest_snapshot(rp_view *view);                     // its position, or NO_SNAPSHOT
+bool rp_has_snapshot_in(rp_view *view, const rp_half *half);
+bool rp_is_in_transaction_locked(rp_view *view); // the caller holds the view's mutex
 
 // MARK: file.c
 
@@ -255,7 +292,8 @@ typedef struct rp_read_record {
 struct rp_main_file {
     sqlite3_file base;
     rp_view *view;
-    rp_lock_holder locks;
+    rp_snapshot snapshot; // open while SQLite holds a READ lock
+    bool is_writer;       // SQLite holds the WRITE lock
     bool is_configuring; // rp_connection_open may still run PRAGMAs that are forbidden later
     bool limit_hit;
     bool may_block;
@@ -318,8 +356,8 @@ struct rp_batch {
     uint64_t last_sequence;
     uint32_t transactions;
     uint32_t nPage;
-    uint32_t overlay_frame; // the overlay's mxFrame after the last transaction
-    bool is_in_flight;      // this and `next` are guarded by the overlay mutex
+    uint64_t position; // of the overlay after the last transaction
+    bool is_in_flight; // this and `next` are guarded by the overlay mutex
     rp_batch *next;
     uint32_t count, capacity;
     rp_batch_page_entry *pages;
@@ -331,21 +369,24 @@ void rp_capture(rp_main_file *file); // call this before `file` releases the WRI
 
 // MARK: overlay.c
 
-// The overlay's frames up to `overlay` contain all pages that are in the committed view's frames up to `committed`.
+// Snapshots of the overlay from position `overlay` on contain all pages that the committed view has up to position
+// `committed`.
 typedef struct rp_overlay_mark {
-    uint32_t committed;
-    uint32_t overlay;
+    uint64_t committed;
+    uint64_t overlay;
 } rp_overlay_mark;
 
-void rp_overlay_doom_locked(rp_database *database);       // the caller holds the overlay mutex
-uint32_t rp_overlay_backfill_limit(rp_database *database); // the caller holds the overlay mutex
+// The caller holds the overlay mutex.
+int rp_overlay_reserve_mark(rp_database *database);
+void rp_overlay_doom_locked(rp_database *database);
+uint64_t rp_overlay_backfill_limit(rp_database *database);
 
 // MARK: page_checksum.c, checksums.c, checksum_file.c
 
 // A log entry in the committed view's WAL, and the database after it.
 typedef struct rp_commit {
     uint64_t index;
-    uint32_t mxFrame;
+    uint64_t position;
     uint32_t nPage;
     uint64_t digest;
 } rp_commit;
@@ -381,7 +422,7 @@ int rp_checksums_open(rp_database *database, const rp_options *options); // init
 void rp_checksums_close(rp_checksums *checksums);
 int rp_checksums_reserve(rp_checksums *checksums, uint32_t pgno);
 void rp_checksums_apply(rp_database *database, rp_commit entry, uint32_t first_frame); // reserve its pages first
-void rp_checksums_set_stored(rp_checksums *checksums, uint32_t pgno, uint32_t checksum);
+bool rp_checksums_set_stored(rp_database *database, uint32_t pgno, uint32_t checksum); // reports damage if it fails
 void rp_checksums_set_stored_pages(rp_checksums *checksums, uint32_t nPage);
 uint64_t rp_checksums_generation(rp_checksums *checksums);
 bool rp_is_current(rp_checksums *checksums, uint64_t generation, uint32_t pgno, const void *page);
@@ -398,6 +439,7 @@ struct rp_database {
     atomic_uint maximum_transaction_pages;
     uint32_t memory_pages;
     bool quota_grows;
+    bool keeps_pages_beyond_size;
     rp_quota *quota; // for temporary files; NULL if they have no limit
     atomic_ullong live_pages;
     atomic_uint spills;
@@ -415,7 +457,6 @@ struct rp_database {
     struct {
         bool is_active;
         rp_commit target;
-        bool truncates;
     } backfill;
 
     pthread_mutex_t overlay_mutex; // guards all members below
@@ -428,6 +469,9 @@ struct rp_database {
     rp_overlay_mark *marks; // in ascending order
     uint32_t mark_count, mark_capacity;
 };
+
+// Returns an array with space for one more element, or NULL if out of memory.
+void *rp_grow(void *array, size_t size, uint32_t count, uint32_t *capacity);
 
 static inline bool rp_is_damaged(rp_database *database) {
     return atomic_load_explicit(&database->checksums.damage, memory_order_relaxed) != 0;

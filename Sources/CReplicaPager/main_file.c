@@ -8,20 +8,32 @@
 
 #define VERSION_OFFSET 24
 
+static void unlock_write(rp_main_file *file) {
+    if (!file->is_writer) return;
+    pthread_mutex_lock(&file->view->mutex);
+    file->view->is_write_locked = file->is_writer = false;
+    pthread_mutex_unlock(&file->view->mutex);
+}
+
+static void unlock_read(rp_main_file *file) {
+    rp_snapshot_close(file->view, &file->snapshot);
+    rp_read_ahead_end(&file->ahead);
+}
+
 static int main_close(sqlite3_file *base) {
     rp_main_file *file = (rp_main_file *)base;
     rp_view *view = file->view;
     rp_database *database = view->database;
-    rp_wal_index_unlock(&view->index, &file->locks, 0, SQLITE_SHM_NLOCK);
-    pthread_mutex_lock(&view->index.mutex);
+    unlock_write(file);
+    unlock_read(file);
+    pthread_mutex_lock(&view->mutex);
     for (rp_main_file **link = &view->connections; *link != NULL; link = &(*link)->next) {
         if (*link != file) continue;
         *link = file->next;
         break;
     }
-    pthread_mutex_unlock(&view->index.mutex);
+    pthread_mutex_unlock(&view->mutex);
     pthread_mutex_destroy(&file->reading);
-    rp_read_ahead_end(&file->ahead);
     rp_view_release(view);
     atomic_fetch_sub(&database->connections, 1); // must be the last use of the database; see rp_close
     return SQLITE_OK;
@@ -171,40 +183,41 @@ static int main_shm_map(sqlite3_file *base, int number, int size, int extend, vo
     return *out == NULL && extend ? SQLITE_IOERR_NOMEM : SQLITE_OK;
 }
 
-// Returns SQLITE_OK, or an error for locks that are never granted. A shared RECOVER lock is allowed, because a reader
-// that finds two different copies of the WAL-index header requests it before trying again.
-static int check_exclusive_lock(rp_main_file *file, int first, int count) {
+// Grants no exclusive lock but WRITE. Without those of the read marks, SQLite neither changes a mark nor restarts the
+// WAL by itself.
+static int lock_exclusive(rp_main_file *file, int first) {
     rp_view *view = file->view;
-    if (first <= WAL_RECOVER_LOCK && first + count > WAL_CKPT_LOCK) {
-        atomic_fetch_add(&view->database->rejected_recoveries, 1);
-        return SQLITE_BUSY;
-    }
-    if (first == WAL_WRITE_LOCK && view->kind == RP_COMMITTED) {
-        // A writer has a snapshot; sqlite3WalBeginWriteTransaction() asserts this. A connection without a snapshot is a
-        // reader that found the header while it was being written. SQLITE_BUSY makes it try again.
-        return file->locks.shared & WAL_READ_LOCKS ? SQLITE_READONLY : SQLITE_BUSY;
-    }
-    return SQLITE_OK;
+    if (first == WAL_CKPT_LOCK || first == WAL_RECOVER_LOCK) atomic_fetch_add(&view->database->rejected_recoveries, 1);
+    // A writer has a snapshot; sqlite3WalBeginWriteTransaction() asserts this. A connection without a snapshot is a
+    // reader that found the header while it was being written. SQLITE_BUSY makes it try again.
+    if (first != WAL_WRITE_LOCK || file->snapshot.half == NULL) return SQLITE_BUSY;
+    if (view->kind == RP_COMMITTED) return SQLITE_READONLY;
+    pthread_mutex_lock(&view->mutex);
+    if (!view->is_write_locked) view->is_write_locked = file->is_writer = true;
+    pthread_mutex_unlock(&view->mutex);
+    return file->is_writer ? SQLITE_OK : SQLITE_BUSY;
 }
 
+// A shared RECOVER lock has no effect. A reader that finds two different copies of the WAL-index header requests it
+// before trying again.
 static int main_shm_lock(sqlite3_file *base, int first, int count, int flags) {
     rp_main_file *file = (rp_main_file *)base;
-    rp_view *view = file->view;
-    bool exclusive = flags & SQLITE_SHM_EXCLUSIVE;
+    bool is_read_lock = (flags & SQLITE_SHM_SHARED) && first >= WAL_READ_LOCK(0);
+    (void)count;
     if (flags & SQLITE_SHM_LOCK) {
-        if (rp_view_is_doomed(view)) return RP_NOT_LEADER;
-        if (rp_is_damaged(view->database)) return RP_DAMAGED;
-        int rc = exclusive ? check_exclusive_lock(file, first, count) : SQLITE_OK;
-        return rc != SQLITE_OK ? rc : rp_wal_index_lock(&view->index, &file->locks, first, count, exclusive);
-    }
-    // Capture the transaction when SQLite releases the WRITE lock. At this point, the header is published, nothing can
-    // fail anymore, and mxFrame excludes everything that was rolled back.
-    if (exclusive && first == WAL_WRITE_LOCK && (file->locks.exclusive & 1 << WAL_WRITE_LOCK)) {
+        if (rp_view_is_doomed(file->view)) return RP_NOT_LEADER;
+        if (rp_is_damaged(file->view->database)) return RP_DAMAGED;
+        if (flags & SQLITE_SHM_EXCLUSIVE) return lock_exclusive(file, first);
+        if (is_read_lock) rp_snapshot_open(file->view, &file->snapshot);
+    } else if (is_read_lock) {
+        unlock_read(file);
+    } else if (first == WAL_WRITE_LOCK && file->is_writer) {
+        // Capture the transaction when SQLite releases the WRITE lock. At this point, the header is published, nothing
+        // can fail anymore, and mxFrame excludes everything that was rolled back.
         if (RP_CAPTURE_DELAY) usleep(RP_CAPTURE_DELAY);
         rp_capture(file);
+        unlock_write(file);
     }
-    rp_wal_index_unlock(&view->index, &file->locks, first, count);
-    if (!(file->locks.shared & WAL_READ_LOCKS)) rp_read_ahead_end(&file->ahead); // the transaction has ended
     return SQLITE_OK;
 }
 
@@ -217,7 +230,8 @@ static void main_shm_barrier(sqlite3_file *base) {
 static int main_shm_unmap(sqlite3_file *base, int delete) {
     rp_main_file *file = (rp_main_file *)base;
     (void)delete;
-    rp_wal_index_unlock(&file->view->index, &file->locks, 0, SQLITE_SHM_NLOCK);
+    unlock_write(file);
+    unlock_read(file);
     return SQLITE_OK;
 }
 
@@ -252,10 +266,10 @@ void rp_main_file_init(rp_main_file *file, rp_view *view) {
     pthread_mutex_init(&file->reading, NULL);
     atomic_fetch_add(&view->references, 1);
     atomic_fetch_add(&view->database->connections, 1);
-    pthread_mutex_lock(&view->index.mutex);
+    pthread_mutex_lock(&view->mutex);
     file->next = view->connections;
     view->connections = file;
-    pthread_mutex_unlock(&view->index.mutex);
+    pthread_mutex_unlock(&view->mutex);
 }
 
 rp_main_file *rp_main_file_of(struct sqlite3 *connection) {

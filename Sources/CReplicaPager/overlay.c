@@ -2,62 +2,53 @@
 // committed view.
 
 #include <sched.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "internal.h"
 
 // MARK: Building
-
-static uint32_t append_page(rp_view *view, uint32_t frame, uint32_t pgno, rp_page *page) {
-    rp_view_set_frame(view, frame + 1, pgno, rp_page_retain(page));
-    rp_wal_index_append(&view->index, frame + 1, pgno);
-    return frame + 1;
-}
 
 static uint32_t append_batch(rp_view *view, uint32_t frame, rp_batch *batch) {
     for (uint32_t i = 0; i < batch->count; i++) {
         rp_batch_page_entry *entry = &batch->pages[i];
         entry->overlay_frame = 0;
         if (entry->pgno > batch->nPage) continue;
-        frame = append_page(view, frame, entry->pgno, entry->page);
+        frame = rp_view_append(view, frame, entry->pgno, entry->page);
         entry->overlay_frame = frame;
     }
-    batch->overlay_frame = frame;
+    batch->position = rp_position(rp_view_other_half(view), frame);
     return frame;
 }
 
-// Builds the overlay's WAL from the committed frames that the file lacks, followed by the pending batches. Every page
-// that a backfill copies into the file later is therefore in this WAL too, so a snapshot of the overlay never reads a
-// page from the file while a backfill writes that page.
+int rp_overlay_reserve_mark(rp_database *database) {
+    rp_overlay_mark *marks = rp_grow(database->marks, sizeof *marks, database->mark_count, &database->mark_capacity);
+    if (marks == NULL) return SQLITE_NOMEM;
+    database->marks = marks;
+    return SQLITE_OK;
+}
+
+// Builds the overlay's WAL in its other half, from the committed frames that the file lacks, followed by the pending
+// batches. Every page that a backfill copies into the file later is therefore in this WAL too, so a snapshot of the
+// overlay never reads a page from the file while a backfill writes that page.
 //
-// The caller holds the apply and overlay mutexes, and no connection has a snapshot of the overlay.
-static int build(rp_database *database, rp_view *overlay) {
+// The caller holds the apply and overlay mutexes and that of the view, and the other half is free.
+static int build(rp_database *database, rp_view *overlay, uint64_t start) {
     rp_view *committed = database->committed;
     WalIndexHdr header = rp_wal_index_header(&committed->index);
     uint32_t nBackfill = rp_wal_index_nBackfill(&committed->index);
-    uint32_t count = header.mxFrame - nBackfill;
+    uint64_t count = header.mxFrame - nBackfill;
     for (rp_batch *batch = database->first_in_flight; batch != NULL; batch = batch->next) count += batch->count;
     if (database->uncut != NULL) count += database->uncut->count;
 
     // First do everything that can fail.
-    int rc = rp_view_reserve(overlay, count);
-    if (rc == SQLITE_OK) rc = rp_wal_index_reserve(&overlay->index, count);
-    if (rc == SQLITE_OK && database->mark_capacity == 0) {
-        database->marks = malloc(64 * sizeof *database->marks);
-        if (database->marks == NULL) return SQLITE_NOMEM;
-        database->mark_capacity = 64;
-    }
+    rp_half *half = rp_view_other_half(overlay);
+    int rc = rp_view_reserve(overlay, half, count);
+    if (rc == SQLITE_OK) rc = rp_overlay_reserve_mark(database);
     if (rc != SQLITE_OK) return rc;
 
-    rp_view_truncate(overlay, 0);
-    uint32_t frame = 0, nPage = header.nPage;
-    for (uint32_t i = nBackfill + 1; i <= header.mxFrame; i++) {
-        rp_frame *source = rp_view_frame(committed, i);
-        frame = append_page(overlay, frame, get4byte(source->header), atomic_load(&source->page));
-    }
-    database->marks[0] = (rp_overlay_mark){.committed = header.mxFrame, .overlay = frame};
-    database->mark_count = 1;
+    half->start = start;
+    uint32_t frame = rp_view_append_unsaved(overlay, half->base), nPage = header.nPage;
+    database->marks[database->mark_count++] = (rp_overlay_mark){
+        .committed = rp_position(committed->current, header.mxFrame), .overlay = rp_position(half, frame)};
     for (rp_batch *batch = database->first_in_flight; batch != NULL; batch = batch->next) {
         frame = append_batch(overlay, frame, batch);
         nPage = batch->nPage;
@@ -67,9 +58,8 @@ static int build(rp_database *database, rp_view *overlay) {
         nPage = database->uncut->nPage;
     }
     overlay->captured = frame;
-    rp_view_trim(overlay, frame);
-    rp_wal_index_reset_ckpt_info(&overlay->index, frame);
-    rp_wal_index_publish(&overlay->index, frame, nPage);
+    overlay->last_frame = half->base + MAXIMUM_FRAMES - (nBackfill - committed->current->base);
+    rp_view_switch(overlay, frame, nPage);
     return SQLITE_OK;
 }
 
@@ -79,7 +69,7 @@ int rp_overlay_begin(rp_database *database, uint64_t term) {
     overlay->term = term;
     pthread_mutex_lock(&database->apply);
     pthread_mutex_lock(&database->overlay_mutex);
-    int rc = database->overlay != NULL ? SQLITE_MISUSE : build(database, overlay);
+    int rc = database->overlay != NULL ? SQLITE_MISUSE : build(database, overlay, 0);
     if (rc == SQLITE_OK) database->overlay = overlay;
     pthread_mutex_unlock(&database->overlay_mutex);
     pthread_mutex_unlock(&database->apply);
@@ -87,18 +77,21 @@ int rp_overlay_begin(rp_database *database, uint64_t term) {
     return rc;
 }
 
+static int rebuild(rp_database *database, rp_view *overlay) {
+    if (!rp_view_free_other_half(overlay)) return SQLITE_BUSY;
+    pthread_mutex_lock(&overlay->mutex);
+    // A new header would make SQLite treat the snapshot of a transaction as stale, although nothing was committed.
+    bool is_busy = rp_is_in_transaction_locked(overlay);
+    int rc = is_busy ? SQLITE_BUSY : build(database, overlay, rp_position(overlay->current, overlay->captured) + 1);
+    pthread_mutex_unlock(&overlay->mutex);
+    if (rc == SQLITE_OK) rp_view_free_other_half(overlay);
+    return rc;
+}
+
 int rp_overlay_rebuild(rp_database *database) {
-    // Do not lock RECOVER. A reader that finds the header while it is being written requests this lock, and would fail
-    // with SQLITE_BUSY_RECOVERY instead of trying again.
-    const uint8_t slots = (uint8_t)~(1u << WAL_RECOVER_LOCK);
     pthread_mutex_lock(&database->apply);
     pthread_mutex_lock(&database->overlay_mutex);
-    rp_view *overlay = database->overlay;
-    int rc = overlay == NULL ? RP_NOT_LEADER : SQLITE_BUSY;
-    if (overlay != NULL && rp_wal_index_try_lock_all(&overlay->index, slots)) {
-        rc = build(database, overlay);
-        rp_wal_index_unlock_all(&overlay->index, slots);
-    }
+    int rc = database->overlay == NULL ? RP_NOT_LEADER : rebuild(database, database->overlay);
     pthread_mutex_unlock(&database->overlay_mutex);
     pthread_mutex_unlock(&database->apply);
     return rc;
@@ -123,7 +116,10 @@ void rp_overlay_doom_locked(rp_database *database) {
     database->mark_count = 0;
     database->overlay = NULL;
     // Idle connections can keep the overlay for a long time, and the disk may be full.
-    if (atomic_load(&database->spills) > 0) rp_view_shed(overlay, overlay->captured);
+    uint64_t captured = rp_position(overlay->current, overlay->captured);
+    for (int i = 0; i < 2 && atomic_load(&database->spills) > 0; i++) {
+        rp_view_shed(overlay, &overlay->halves[i], captured);
+    }
     rp_view_release(overlay); // its connections still retain it
 }
 
@@ -155,12 +151,12 @@ int rp_connection_gate(sqlite3 *connection, uint64_t *sequence) {
     }
 }
 
-// Returns the last committed frame that a backfill may copy without changing what the overlay's snapshots see. A
+// Returns the last committed position that a backfill may copy without changing what the overlay's snapshots see. A
 // snapshot at or above a mark has every page up to that mark in its own WAL. A doomed overlay sets no limit, because
 // its connections return errors instead of pages.
-uint32_t rp_overlay_backfill_limit(rp_database *database) {
-    if (database->overlay == NULL || RP_DEFECT == DEFECT_OVERLAY_MARKS_IGNORED) return READMARK_NOT_USED;
-    uint32_t held = rp_wal_index_lowest_held_mark(&database->overlay->index);
+uint64_t rp_overlay_backfill_limit(rp_database *database) {
+    if (database->overlay == NULL || RP_DEFECT == DEFECT_OVERLAY_MARKS_IGNORED) return NO_SNAPSHOT;
+    uint64_t held = rp_oldest_snapshot(database->overlay);
     for (uint32_t i = database->mark_count; i > 0; i--) {
         if (database->marks[i - 1].overlay <= held) return database->marks[i - 1].committed;
     }

@@ -1,5 +1,6 @@
 // Opens and closes databases, and applies log entries to the committed view.
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +8,11 @@
 
 #define DEFAULT_MAXIMUM_TRANSACTION_PAGES 16384
 #define DEFAULT_MEMORY_PAGES 4096
+
+void rp_fail(const char *condition, const char *file, int line) {
+    fprintf(stderr, "%s:%d: internal error of the pager: %s does not hold\n", file, line, condition);
+    abort();
+}
 
 // MARK: Opening
 
@@ -44,6 +50,7 @@ int rp_open(const char *path, const rp_options *options, rp_database **out) {
     rp_set_transaction_limit(database, options->maximum_transaction_pages);
     database->memory_pages = options->memory_pages > 0 ? options->memory_pages : DEFAULT_MEMORY_PAGES;
     database->quota_grows = options->quota_grows;
+    database->keeps_pages_beyond_size = options->keeps_pages_beyond_size;
     database->quota = rp_quota_retain(options->quota);
     database->file.schema_version = options->schema_version;
     int rc = rp_file_open(&database->file, path, options->file_calls);
@@ -53,7 +60,6 @@ int rp_open(const char *path, const rp_options *options, rp_database **out) {
         if (database->committed == NULL) rc = SQLITE_NOMEM;
     }
     if (rc == SQLITE_OK) {
-        rp_wal_index_reset_ckpt_info(&database->committed->index, 0);
         rp_wal_index_publish(&database->committed->index, 0, database->checksums.nPage);
         rc = rp_vfs_register(&database->vfs[RP_COMMITTED], database, RP_COMMITTED);
     }
@@ -87,18 +93,26 @@ int rp_close(rp_database *database) {
     return rc;
 }
 
+static uint32_t frames_in(const rp_half *half) { return half->highest - half->base; }
+
 void rp_get_statistics(rp_database *database, rp_statistics *out) {
     memset(out, 0, sizeof *out);
     pthread_mutex_lock(&database->apply);
     out->applied_index = database->applied_index;
     out->backfilled_index = database->backfilled_index;
-    out->committed_frames = rp_wal_index_mxFrame(&database->committed->index);
-    out->backfilled_frames = rp_wal_index_nBackfill(&database->committed->index);
-    out->pages = rp_wal_index_header(&database->committed->index).nPage;
+    rp_view *committed = database->committed;
+    out->committed_frames = frames_in(committed->current);
+    out->backfilled_frames = rp_wal_index_nBackfill(&committed->index) - committed->current->base;
+    out->retired_frames = frames_in(rp_view_other_half(committed));
+    out->pages = rp_wal_index_header(&committed->index).nPage;
     pthread_mutex_lock(&database->overlay_mutex);
     out->captured_sequence = database->sequence;
     out->applied_sequence = database->applied_sequence;
-    out->overlay_frames = database->overlay == NULL ? 0 : rp_wal_index_mxFrame(&database->overlay->index);
+    rp_view *overlay = database->overlay;
+    if (overlay != NULL) {
+        out->overlay_frames = rp_wal_index_mxFrame(&overlay->index) - overlay->current->base;
+        out->retired_frames += frames_in(rp_view_other_half(overlay));
+    }
     out->uncut_pages = database->uncut == NULL ? 0 : database->uncut->count;
     out->batches_in_flight = database->batches_in_flight;
     pthread_mutex_unlock(&database->overlay_mutex);
@@ -140,7 +154,7 @@ uint64_t rp_committed_digest(rp_database *database, bool *is_blank) {
 
 // MARK: Apply
 
-static void *grow(void *array, size_t size, uint32_t count, uint32_t *capacity) {
+void *rp_grow(void *array, size_t size, uint32_t count, uint32_t *capacity) {
     if (count < *capacity) return array;
     uint32_t larger = *capacity == 0 ? 64 : 2 * *capacity;
     void *moved = realloc(array, larger * size);
@@ -150,17 +164,23 @@ static void *grow(void *array, size_t size, uint32_t count, uint32_t *capacity) 
 
 // Reserves memory for `count` more frames, for their entry in `commits`, and for the checksums up to `last_page`, so
 // that the following steps cannot fail.
-static int reserve(rp_database *database, uint32_t mxFrame, uint32_t count, uint32_t last_page) {
-    if (count > MAXIMUM_FRAMES - mxFrame) return SQLITE_FULL;
-    int rc = rp_view_reserve(database->committed, mxFrame + count);
-    if (rc == SQLITE_OK) rc = rp_wal_index_reserve(&database->committed->index, mxFrame + count);
+static int reserve(rp_database *database, uint32_t count, uint32_t last_page) {
+    rp_view *view = database->committed;
+    int rc = rp_view_reserve(view, view->current, (uint64_t)frames_in(view->current) + count);
     if (rc == SQLITE_OK) rc = rp_checksums_reserve(&database->checksums, last_page);
     if (rc != SQLITE_OK) return rc;
     rp_commit *commits =
-        grow(database->commits, sizeof *commits, database->commit_count, &database->commit_capacity);
+        rp_grow(database->commits, sizeof *commits, database->commit_count, &database->commit_capacity);
     if (commits == NULL) return SQLITE_NOMEM;
     database->commits = commits;
     return SQLITE_OK;
+}
+
+// Returns `false` for a page beyond the end of the database. Entries have such pages if redo or a snapshot begins with
+// a file that is newer than they are, and that has shrunk. The entry that shrinks it is still to come, and after that,
+// SQLite writes every page that it adds.
+static bool is_needed(const rp_database *database, uint32_t pgno, uint32_t nPage) {
+    return pgno <= nPage || database->keeps_pages_beyond_size;
 }
 
 // Makes the frames after mxFrame, up to `last`, visible to readers atomically.
@@ -169,13 +189,11 @@ static void publish(rp_database *database, uint64_t index, uint32_t mxFrame, uin
     for (uint32_t i = mxFrame + 1; i <= last; i++) {
         rp_wal_index_append(&view->index, i, get4byte(rp_view_frame(view, i)->header));
     }
-    if (last > mxFrame) {
-        rp_commit commit = {.index = index, .mxFrame = last, .nPage = nPage};
-        rp_checksums_apply(database, commit, mxFrame + 1);
-        commit.digest = database->checksums.digest;
-        rp_wal_index_publish(&view->index, last, nPage);
-        database->commits[database->commit_count++] = commit;
-    }
+    rp_commit commit = {.index = index, .position = rp_position(view->current, last), .nPage = nPage};
+    rp_checksums_apply(database, commit, mxFrame + 1);
+    commit.digest = database->checksums.digest;
+    rp_wal_index_publish(&view->index, last, nPage);
+    database->commits[database->commit_count++] = commit;
     database->applied_index = index;
 }
 
@@ -185,19 +203,19 @@ static int apply_batch(rp_database *database, rp_batch *batch, uint64_t index) {
     if (database->overlay != NULL && database->first_in_flight != batch) return SQLITE_MISUSE;
     WalIndexHdr header = rp_wal_index_header(&database->committed->index);
     uint32_t nPage = batch->nPage > 0 ? batch->nPage : header.nPage;
-    int rc = reserve(database, header.mxFrame, batch->count, nPage);
+    int rc = reserve(database, batch->count, nPage);
+    if (rc == SQLITE_OK) rc = rp_overlay_reserve_mark(database);
     if (rc != SQLITE_OK) return rc;
-    rp_overlay_mark *marks = grow(database->marks, sizeof *marks, database->mark_count, &database->mark_capacity);
-    if (marks == NULL) return SQLITE_NOMEM;
-    database->marks = marks;
 
     uint32_t frame = header.mxFrame;
     for (uint32_t i = 0; i < batch->count; i++) {
+        if (!is_needed(database, batch->pages[i].pgno, nPage)) continue;
         rp_view_set_frame(database->committed, ++frame, batch->pages[i].pgno, rp_page_retain(batch->pages[i].page));
     }
     publish(database, index, header.mxFrame, frame, nPage);
     if (batch->is_in_flight) {
-        database->marks[database->mark_count++] = (rp_overlay_mark){frame, batch->overlay_frame};
+        uint64_t position = rp_position(database->committed->current, frame);
+        database->marks[database->mark_count++] = (rp_overlay_mark){position, batch->position};
         database->applied_sequence = batch->last_sequence;
         database->first_in_flight = batch->next;
         if (database->first_in_flight == NULL) database->last_in_flight = &database->first_in_flight;
@@ -230,18 +248,20 @@ static int apply_pages(
         if (pages[i].number == 1 && commit_size == 0) nPage = get4byte((const uint8_t *)pages[i].bytes + 28);
     }
     if (nPage == 0) return SQLITE_CORRUPT;
-    int rc = reserve(database, header.mxFrame, count, last_page < nPage ? last_page : nPage);
+    int rc = reserve(database, count, last_page < nPage ? last_page : nPage);
+    uint32_t frame = header.mxFrame;
     for (uint32_t i = 0; i < count && rc == SQLITE_OK; i++) {
+        if (!is_needed(database, pages[i].number, nPage)) continue;
         rp_page *page = rp_page_create(&database->live_pages);
         if (page == NULL) {
             rc = SQLITE_NOMEM;
             break;
         }
         memcpy(page->bytes, pages[i].bytes, RP_PAGE_SIZE);
-        rp_view_set_frame(view, header.mxFrame + 1 + i, pages[i].number, page);
+        rp_view_set_frame(view, ++frame, pages[i].number, page);
     }
     if (rc == SQLITE_OK) {
-        publish(database, index, header.mxFrame, header.mxFrame + count, nPage);
+        publish(database, index, header.mxFrame, frame, nPage);
     } else {
         rp_view_truncate(view, header.mxFrame);
     }

@@ -78,9 +78,11 @@ static int wal_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 of
     uint8_t *to = bytes;
     while (count > 0) {
         span part = span_at(offset, count);
-        rp_frame *frame = part.frame == 0 ? NULL : rp_view_frame(view, part.frame);
+        rp_frame *frame = rp_view_find_frame(view, part.frame);
         if (part.frame == 0) {
             memcpy(to, view->wal_header + part.at, (size_t)part.count);
+        } else if (part.frame == SECOND_BASE && part.at < WAL_FRAME_HDRSIZE) {
+            memset(to, 0, (size_t)part.count); // the checksum before the first frame of the second half
         } else if (frame == NULL) {
             memset(to, 0, (size_t)count);
             return SQLITE_IOERR_SHORT_READ;
@@ -152,9 +154,12 @@ static int wal_write(sqlite3_file *base, const void *bytes, int count, sqlite3_i
                 file->limit_hit = true;
                 return SQLITE_FULL;
             }
-            int rc = rp_view_reserve(view, part.frame);
+            // Refuse a transaction that the nodes could not apply.
+            if (part.frame > view->last_frame) return SQLITE_FULL;
+            rp_half *half = view->current;
+            int rc = rp_half_reserve(half, part.frame - half->base);
             if (rc != SQLITE_OK) return rc == SQLITE_NOMEM ? SQLITE_IOERR_NOMEM : rc;
-            if (part.frame > view->highest) view->highest = part.frame;
+            if (part.frame > half->highest) half->highest = part.frame;
             rp_frame *frame = rp_view_frame(view, part.frame);
             if (part.at < WAL_FRAME_HDRSIZE) {
                 size_t stored = stored_size(frame, part);

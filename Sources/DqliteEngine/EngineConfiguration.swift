@@ -164,9 +164,6 @@ public struct EngineConfiguration: Sendable {
     package var foldsNames: Bool?
     #if PlantedDefects
         package var defects: EngineDefects = []
-        var skipsVerification: Bool { self.defects.contains(.skipsVerification) }
-    #else
-        var skipsVerification: Bool { false }
     #endif
     /// Returns the simulated time. If this is set, the engine has no threads (see ``Engine/takeJob(_:)``) and skips its
     /// self-test.
@@ -174,6 +171,14 @@ public struct EngineConfiguration: Sendable {
 
     /// Creates the default configuration for databases in `directory`.
     public init(directory: String) { self.directory = directory }
+
+    /// Passes the planted defects to a pager.
+    func plantDefects(in options: inout rp_options) {
+        #if PlantedDefects
+            options.skips_verification = self.defects.contains(.skipsVerification)
+            options.keeps_pages_beyond_size = self.defects.contains(.keepsPagesBeyondSize)
+        #endif
+    }
 }
 
 /// The system calls that change database files.

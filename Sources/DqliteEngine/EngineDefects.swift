@@ -17,6 +17,10 @@
         package static let sharesWriter = EngineDefects(rawValue: 8)
         /// Trusts database files, without comparing checksums and digests.
         package static let skipsVerification = EngineDefects(rawValue: 16)
+        /// Keeps the pages of entries that lie beyond the end of a newer, smaller file.
+        package static let keepsPagesBeyondSize = EngineDefects(rawValue: 32)
+        /// Leaves databases out of a snapshot that were deleted after its start.
+        package static let omitsDeletedDatabases = EngineDefects(rawValue: 64)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

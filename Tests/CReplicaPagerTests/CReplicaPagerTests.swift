@@ -37,6 +37,14 @@ import Testing
         try self.withDirectory { pager_damage($0, 1, 120) }
     }
 
+    @Test func steadyLoadKeepsFramesLevel() throws {
+        try self.withDirectory { pager_steady($0, 1, 60) }
+    }
+
+    @Test func appliesEntriesToFilesOfAnySize() throws {
+        try self.withDirectory { pager_sizes($0, 1, 15) }
+    }
+
     @Test(arguments: [CInt(0), 1])
     func keepsAcknowledgedWritesAcrossTerms(style: CInt) throws {
         try self.withDirectory { pager_torture($0, 1, style == 0 ? 20 : 5, style) }

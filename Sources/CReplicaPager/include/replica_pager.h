@@ -17,7 +17,7 @@
 // Any number of threads may use a database, but only one at a time may use a connection, because connections have no
 // mutex. Locks are acquired in the following order, and none is held during a call to one of the `rp_file_calls`. The
 // lane belongs to the caller and runs one overlay transaction at a time.
-//   lane > apply > overlay > lock table of a WAL-index > connection > checksums
+//   lane > apply > overlay > view > connection > checksums
 //
 // Functions that return `int` return SQLite result codes. Each function lists the codes to expect besides SQLITE_OK.
 // SQLITE_MISUSE always means a bug in the calling code. A call that returns it has changed nothing.
@@ -111,6 +111,8 @@ typedef struct rp_options {
     const char *checksums_path;
     /// A defect that tests plant: wrong checksums and digests are ignored.
     bool skips_verification;
+    /// Another one: entries add frames for pages beyond the end of the database.
+    bool keeps_pages_beyond_size;
 } rp_options;
 
 // MARK: Database
@@ -146,9 +148,10 @@ typedef struct rp_statistics {
     uint64_t backfilled_index;       // log index that the last backfill reached; 0 if there was none since rp_open
     uint64_t captured_sequence;      // sequence number of the newest transaction on an overlay
     uint64_t applied_sequence;       // sequence number of the newest overlay transaction that was applied
-    uint32_t committed_frames;       // mxFrame of the committed view
-    uint32_t backfilled_frames;      // nBackfill of the committed view
-    uint32_t overlay_frames;         // mxFrame of the overlay; 0 without an overlay
+    uint32_t committed_frames;       // frames of the committed view since its last reset
+    uint32_t backfilled_frames;      // those of them that the file contains
+    uint32_t overlay_frames;         // frames of the overlay since its last rebuild; 0 without an overlay
+    uint32_t retired_frames;         // older frames of both views, which snapshots have kept
     uint32_t pages;                  // size of the committed view
     uint32_t uncut_pages;            // pages in the uncut batch
     uint32_t batches_in_flight;      // batches that were cut but not applied
@@ -174,6 +177,9 @@ uint32_t rp_header_pages(const uint8_t header[RP_HEADER_SIZE]);
 
 /// Returns `true` if the start of page 1 describes an empty database. See `rp_is_blank`.
 bool rp_header_is_blank(const uint8_t header[RP_HEADER_SIZE]);
+
+/// Stores the only page of an empty database.
+void rp_blank_page(uint8_t page[RP_PAGE_SIZE]);
 
 // MARK: Checksums
 
@@ -225,11 +231,11 @@ bool rp_is_displaced(rp_database *database);
 
 // MARK: Copies
 
-/// The committed pages of a database, as they were when the copy began. Changes and checkpoints continue, but the WAL
-/// cannot be reset until the copy ends.
+/// The committed pages of a database, as they were when the copy began. Changes continue, but checkpoints
+/// cannot go beyond that state until the copy ends.
 typedef struct rp_copy rp_copy;
 
-/// Begins a copy. Returns SQLITE_BUSY if too many other snapshots are open, SQLITE_NOMEM, or RP_DAMAGED.
+/// Begins a copy. Returns SQLITE_NOMEM or RP_DAMAGED.
 int rp_copy_begin(rp_database *database, rp_copy **out);
 /// Returns the number of pages.
 uint32_t rp_copy_page_count(const rp_copy *copy);
@@ -290,8 +296,9 @@ int rp_overlay_begin(rp_database *database, uint64_t term);
 void rp_overlay_doom(rp_database *database);
 
 /// Rebuilds the overlay's WAL from the pages that the database file lacks. This frees frames that are checkpointed or
-/// superseded. Call this between transactions. Returns SQLITE_BUSY if a connection is in a transaction, SQLITE_NOMEM,
-/// or SQLITE_FULL. After these errors, the overlay is unchanged. Returns RP_NOT_LEADER if there is no overlay.
+/// superseded. Open snapshots continue. Call this right after a commit, because it returns SQLITE_BUSY if a snapshot
+/// contains the newest transaction, or is older than the last rebuild. Also returns SQLITE_NOMEM or SQLITE_FULL. After
+/// these errors, the overlay is unchanged. Returns RP_NOT_LEADER if there is no overlay.
 int rp_overlay_rebuild(rp_database *database);
 
 /// Replaces `rp_options.maximum_transaction_pages`.
@@ -345,7 +352,8 @@ int rp_batch_add(rp_batch *batch, uint32_t count, const rp_page_image *pages, bo
 /// Applies a batch of this database to the committed view, without copying its pages. Apply batches in flight in the
 /// order in which they were cut. After the overlay is doomed, its batches may be applied like any other entry. Readers
 /// see either the whole batch or none of it. Returns SQLITE_MISUSE if the order or the index is wrong, SQLITE_NOMEM, or
-/// SQLITE_FULL. After these errors, the committed view is unchanged.
+/// SQLITE_FULL if the WAL has no room before the next backfill and reset. The overlay leaves room for its own batches.
+/// After these errors, the committed view is unchanged.
 /// - index: The index of the log entry. It must be greater than the index of every entry applied before.
 int rp_apply_batch(rp_database *database, rp_batch *batch, uint64_t index);
 
@@ -368,8 +376,8 @@ int rp_apply(
 
 /// Begins a backfill, which copies committed pages into the database file. It goes as far as the open snapshots of both
 /// views allow, but not beyond `limit`, which must be the newest index that is durable in the log of *this* node.
-/// Stores the index that the backfill will reach. Returns SQLITE_DONE if there is nothing to copy, SQLITE_BUSY if a
-/// reader that ignores the WAL has to finish first, RP_DAMAGED, or SQLITE_MISUSE if a backfill is in progress.
+/// Stores the index that the backfill will reach. Returns SQLITE_DONE if there is nothing to copy, RP_DAMAGED, or
+/// SQLITE_MISUSE if a backfill is in progress.
 int rp_backfill_begin(rp_database *database, uint64_t limit, uint64_t *index);
 
 /// Returns the digest of the database at the index that the backfill in progress will reach.
@@ -383,13 +391,13 @@ int rp_backfill_run(rp_database *database);
 /// Ends the backfill. If `completed` is `true`, new readers use the file for the pages that the backfill has copied.
 void rp_backfill_end(rp_database *database, bool completed);
 
-/// Resets the WAL of the committed view if all of it is in the file and no snapshot needs it. Waits for snapshots to
-/// end, for up to `maximum_wait` microseconds. Nothing can be applied while it waits, so pass a few milliseconds at
-/// most. Returns SQLITE_BUSY if the WAL cannot be reset now.
-int rp_reset(rp_database *database, uint32_t maximum_wait);
+/// Removes the frames that the file contains from the WAL of the committed view, if they are at least half of it. Open
+/// snapshots continue, and keep the old frames until a call after their end. Returns SQLITE_BUSY during a backfill or
+/// if a snapshot is older than the last reset, or SQLITE_NOMEM.
+int rp_reset(rp_database *database);
 
 /// Frees the buffers of pages that are in the database file, even if snapshots still need their frames. Readers then
-/// read these pages from the file. About 24 bytes per frame remain in memory.
+/// read these pages from the file. About 24 bytes per frame remain in memory until a reset.
 void rp_shed(rp_database *database);
 
 #ifdef __cplusplus

@@ -17,13 +17,14 @@ extension Database {
         let now = self.parts.clock.now
         let isAboveBound = statistics.memory >= self.policy.hardMemoryLimit
         // Do not count frames that are already in the file and that only a reader keeps in memory.
-        let frames = Int(statistics.committed_frames) - Int(statistics.backfilled_frames)
+        let frames = statistics.unsavedFrames
         let isDue = frames >= self.policy.checkpointPages || isAboveBound
         // A deleted database has only one page left. Its file can be removed after a checkpoint, so do not wait.
         let isBlank = statistics.pages == 1
         let (begins, pause) = self.state.withLock { state -> (Bool, Instant?) in
             if state.checkpoint.isBroken { return (false, nil) }
-            if Int(statistics.overlay_frames) >= 2 * self.policy.checkpointPages {
+            // A rebuild copies the frames that the file lacks, so it must free at least as many.
+            if Int(statistics.overlay_frames) >= 2 * max(self.policy.checkpointPages, frames) {
                 state.checkpoint.wantsRebuild = true
             }
             if isBlank, state.checkpoint.oldestUnsaved != nil { state.checkpoint.idleDeadline = now }
@@ -46,6 +47,9 @@ extension Database {
 
     /// The usual pause after a checkpoint that made no progress.
     private static let pause = Duration.milliseconds(100)
+
+    /// The time after which the database tries again to free frames that its file contains.
+    private static let cleanupDelay = Duration.seconds(1)
 
     /// Lets the engine release entries soon, and try again to remove the file of a deleted database.
     func retryRemoval() {
@@ -78,8 +82,8 @@ extension Database {
     /// Copies as many pages as possible into the file, and frees the memory that is no longer needed.
     func checkpoint() {
         let hasProgressed = self.copyPages()
-        // If the file is complete and no reader needs the WAL, this resets the WAL, which frees all of its memory.
-        if self.pager.statistics.committed_frames > 0 { _ = self.pager.reset(waitingAtMost: 2000) }
+        // If this fails, a snapshot from before the last reset also keeps the file from advancing (rule 54).
+        _ = self.pager.reset()
         var statistics = self.pager.statistics
         if statistics.memory > self.policy.softMemoryLimit || statistics.spill_files > 0 {
             self.pager.shed()
@@ -97,7 +101,13 @@ extension Database {
             state.checkpoint.isScheduled = false
             // After a failed sync there are no more checkpoints, so writers must not wait for one.
             state.checkpoint.holdsWriters = self.isFarAboveBound(statistics) && !state.checkpoint.isBroken
-            if statistics.overlay_frames > 0 { state.checkpoint.wantsRebuild = true }
+            if state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken {
+                // No entry may follow, so come back for the frames that open snapshots keep.
+                state.checkpoint.idleDeadline = statistics.hasFrames ? now + Self.cleanupDelay : nil
+            }
+            if Int(statistics.overlay_frames) > 2 * statistics.unsavedFrames || statistics.retired_frames > 0 {
+                state.checkpoint.wantsRebuild = true
+            }
             if !hasProgressed { state.checkpoint.notBefore = now + (isAboveBound ? Self.pause / 10 : Self.pause) }
             if state.checkpoint.holdsWriters { return now + Self.pause }
             return state.checkpoint.idleDeadline.map { max($0, state.checkpoint.notBefore ?? $0) }

@@ -155,7 +155,7 @@ final class Database: AlarmTarget {
             path: self.path, maximumTransactionPages: parts.configuration.transactionLimit / 4096,
             memoryPages: parts.configuration.memoryPages, schemaVersion: schemaVersion,
             temporaryFiles: parts.temporaryFiles, fileCalls: parts.configuration.fileCalls?.calls, checkpoint: progress,
-            checksumPath: self.checksumPath, skipsVerification: parts.configuration.skipsVerification)
+            checksumPath: self.checksumPath, plantingDefects: parts.configuration.plantDefects)
         self.existsFlag = Atomic(exists)
         self.checkLimit = checkLimit
         self.checkpointed = checkpointed
@@ -176,7 +176,9 @@ final class Database: AlarmTarget {
     /// Whether the file contains all changes, and the database has no tables and no settings.
     var isBlank: Bool {
         let mayBeBlank = self.state.withLock {
+            // Before the intent, a file from a snapshot can look blank although the database is not.
             $0.checkpoint.oldestUnsaved == nil && $0.checkpoint.done > .zero && !$0.checkpoint.needsFile
+                && $0.checkpoint.done >= $0.checkpoint.intent
         }
         return mayBeBlank && self.pager.isBlank
     }

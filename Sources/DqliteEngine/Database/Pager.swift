@@ -23,7 +23,7 @@ final class Pager: @unchecked Sendable {
         path: String, maximumTransactionPages: Int, memoryPages: Int = 0, schemaVersion: UInt32 = 0,
         temporaryFiles: TemporaryFiles? = nil,
         fileCalls: rp_file_calls? = nil, checkpoint: CheckpointProgress = CheckpointProgress(),
-        checksumPath: String? = nil, skipsVerification: Bool = false
+        checksumPath: String? = nil, plantingDefects: (inout rp_options) -> Void = { _ in }
     ) throws(EngineError) {
         var options = rp_options()
         options.quota = temporaryFiles?.quota
@@ -34,7 +34,7 @@ final class Pager: @unchecked Sendable {
         options.done = checkpoint.done.rawValue
         options.intent = checkpoint.intent.rawValue
         options.digest = checkpoint.digest
-        options.skips_verification = skipsVerification
+        plantingDefects(&options)
         var handle: OpaquePointer?
         let result = (checksumPath ?? "").withCString { checksums in
             withUnsafePointer(to: fileCalls ?? rp_file_calls()) { calls in
@@ -133,7 +133,7 @@ final class Pager: @unchecked Sendable {
     var backfillDigest: UInt64 { rp_backfill_digest(self.handle) }
     func runBackfill() -> ResultCode { ResultCode(rp_backfill_run(self.handle)) }
     func endBackfill(isComplete: Bool) { rp_backfill_end(self.handle, isComplete) }
-    func reset(waitingAtMost microseconds: UInt32) -> ResultCode { ResultCode(rp_reset(self.handle, microseconds)) }
+    func reset() -> ResultCode { ResultCode(rp_reset(self.handle)) }
     func shed() { rp_shed(self.handle) }
 }
 
@@ -172,9 +172,15 @@ final class Batch: @unchecked Sendable {
 }
 
 extension rp_statistics {
+    /// The number of committed frames that the file lacks.
+    var unsavedFrames: Int { Int(self.committed_frames) - Int(self.backfilled_frames) }
+
+    /// Whether any view has frames.
+    var hasFrames: Bool { self.committed_frames > 0 || self.overlay_frames > 0 || self.retired_frames > 0 }
+
     /// The approximate memory for the pages of the database, in bytes.
     var memory: Int {
-        let unsaved = self.spill_files > 0 ? Int(self.committed_frames) - Int(self.backfilled_frames) : 0
+        let unsaved = self.spill_files > 0 ? self.unsavedFrames : 0
         return Int(self.page_buffers) * Int(RP_PAGE_SIZE) + unsaved * Int(RP_SPILLED_PAGE_SIZE)
     }
 }

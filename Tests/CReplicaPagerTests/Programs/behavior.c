@@ -233,7 +233,9 @@ static void snapshots_limit_backfill(const char *directory) {
     OK(rp_backfill_run(database));
     rp_backfill_end(database, true);
     EXPECT(statistics_of(database).backfilled_index == 1);
-    EXPECT_RC(rp_reset(database, 1000), SQLITE_BUSY);
+    OK(rp_reset(database));
+    EXPECT(statistics_of(database).committed_frames == 1 && statistics_of(database).retired_frames == 3);
+    EXPECT_RC(rp_reset(database), SQLITE_BUSY);
     EXPECT_RC(rp_backfill_begin(database, 2, &reached), SQLITE_DONE);
 
     // `rp_shed` frees page buffers, but the snapshot stays valid, because its pages can now be read from the file.
@@ -256,6 +258,7 @@ static void snapshots_limit_backfill(const char *directory) {
     EXPECT(reached == 2);
     OK(rp_backfill_run(database));
     rp_backfill_end(database, true);
+    OK(rp_overlay_rebuild(database));
     EXPECT_RC(rp_overlay_rebuild(database), SQLITE_BUSY);
     rp_shed(database);
     OK(run(session, "PRAGMA cache_size=0"));
@@ -264,12 +267,17 @@ static void snapshots_limit_backfill(const char *directory) {
     OK(run(session, "ROLLBACK"));
     EXPECT(count_in(session) == 3);
 
+    // A rebuild never makes a transaction stale that could still write.
+    OK(run(session, "BEGIN; SELECT * FROM t"));
+    EXPECT_RC(rp_overlay_rebuild(database), SQLITE_BUSY);
+    OK(run(session, "INSERT INTO t VALUES(9); ROLLBACK"));
+
     // A reader whose snapshot consists of the database file alone, without the WAL, prevents any backfill.
     checkpoint_all(database);
     OK(run(reader, "BEGIN; SELECT * FROM t"));
     OK(run(writer, "INSERT INTO t VALUES(4)"));
     commit_all(database, &index);
-    EXPECT_RC(rp_backfill_begin(database, index, &reached), SQLITE_BUSY);
+    EXPECT_RC(rp_backfill_begin(database, index, &reached), SQLITE_DONE);
     EXPECT(count_in(reader) == 3);
     OK(run(reader, "COMMIT"));
     checkpoint_all(database);

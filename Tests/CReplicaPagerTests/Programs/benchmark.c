@@ -91,7 +91,7 @@ static double replicated(const char *directory, int kind, int transactions, int 
             OK(rp_backfill_run(database));
             rp_backfill_end(database, true);
         }
-        OK(rp_reset(database, 0));
+        OK(rp_reset(database));
         OK(rp_overlay_rebuild(database));
     }
     double spent = cpu_time() - began;

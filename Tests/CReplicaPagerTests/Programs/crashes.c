@@ -210,7 +210,7 @@ static bool run_trial(const char *directory, int control) {
         rp_backfill_end(database, true);
         if (!watch.is_watched) done = (uint32_t)index;
         reached = (uint32_t)index;
-        rp_reset(database, 0);
+        rp_reset(database);
         if (one_in(3)) OK(rp_overlay_rebuild(database));
         if (one_in(3)) rp_shed(database);
     }

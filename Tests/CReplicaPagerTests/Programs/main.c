@@ -19,8 +19,10 @@ int main(int count, char **words) {
     if (strcmp(program, "crashes") == 0) return pager_crashes(directory, seed, repetitions, variant);
     if (strcmp(program, "damage") == 0) return pager_damage(directory, seed, repetitions);
     if (strcmp(program, "torture") == 0) return pager_torture(directory, seed, repetitions, variant);
+    if (strcmp(program, "steady") == 0) return pager_steady(directory, seed, repetitions);
+    if (strcmp(program, "sizes") == 0) return pager_sizes(directory, seed, repetitions);
     if (strcmp(program, "benchmark") == 0) return pager_benchmark(directory);
-    fprintf(stderr, "usage: pager-tests behavior|reads|restrictions|out-of-memory|crashes|damage|torture|benchmark"
-                    " [directory [seed [count [variant]]]]\n");
+    fprintf(stderr, "usage: pager-tests behavior|reads|restrictions|out-of-memory|crashes|damage|torture|steady|sizes"
+                    "|benchmark [directory [seed [count [variant]]]]\n");
     return 2;
 }

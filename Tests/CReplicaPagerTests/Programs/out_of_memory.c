@@ -98,7 +98,7 @@ static int run_once(const char *directory) {
             WITH_FAILURE(rc, rp_backfill_run(leader));
             EXPECT(rc == SQLITE_OK || is_memory(rc));
             rp_backfill_end(leader, rc == SQLITE_OK);
-            WITH_FAILURE(rc, rp_reset(leader, 0));
+            WITH_FAILURE(rc, rp_reset(leader));
         }
     }
     if (connection != NULL) OK(sqlite3_close(connection));

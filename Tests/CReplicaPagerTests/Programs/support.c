@@ -126,7 +126,7 @@ void checkpoint_all(rp_database *database) {
     } else if (rc != SQLITE_DONE) {
         FAIL("backfill: %d", rc);
     }
-    OK(rp_reset(database, 100000));
+    OK(rp_reset(database));
 }
 
 entry entry_of(rp_batch *batch) {

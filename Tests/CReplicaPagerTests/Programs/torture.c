@@ -141,7 +141,7 @@ static void backfill_some(int i) {
     if (durable > atomic_load(&applied[i])) durable = 0;
     uint64_t reached = 0;
     int rc = rp_backfill_begin(replicas[i], durable, &reached);
-    if (rc == SQLITE_DONE || rc == SQLITE_BUSY) return;
+    if (rc == SQLITE_DONE) return;
     OK(rc);
     if (reached > durable) FAIL("backfill reaches %lu, durable is %u", (unsigned long)reached, durable);
     if (one_in(4)) usleep(below(2000)); // time to make the intent record durable
@@ -158,7 +158,7 @@ static void *checkpointer(void *seed) {
         int i = (int)below(REPLICAS);
         backfill_some(i);
         if (one_in(2)) rp_shed(replicas[i]);
-        if (one_in(2) && rp_reset(replicas[i], 300) == SQLITE_OK) counts.resets++;
+        if (one_in(2) && rp_reset(replicas[i]) == SQLITE_OK) counts.resets++;
         if (leadership_lost || one_in(2)) continue;
         pthread_mutex_lock(&lane);
         if (!leadership_lost && rp_overlay_rebuild(replicas[leader]) == SQLITE_OK) counts.rebuilds++;

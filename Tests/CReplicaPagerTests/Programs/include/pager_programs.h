@@ -29,6 +29,12 @@ int pager_damage(const char *directory, unsigned seed, int trials);
 /// - style: 0 for many short terms, 1 for long terms and long snapshots.
 int pager_torture(const char *directory, unsigned seed, int terms, int style);
 
+/// Writes without a pause beside overlapping readers, and checks that the number of frames stays level.
+int pager_steady(const char *directory, unsigned seed, int checkpoints);
+
+/// Applies entries to newer files of databases that grow and shrink, and entries with arbitrary pages and sizes.
+int pager_sizes(const char *directory, unsigned seed, int trials);
+
 /// Measures CPU time per transaction.
 int pager_benchmark(const char *directory);
 
