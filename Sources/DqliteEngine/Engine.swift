@@ -47,8 +47,10 @@ public final class Engine: Sendable {
         /// The term in which this node is the leader, or `nil` if it is not the leader.
         var term: Term?
         var isRecovering = true
-        /// The applied index at the end of the recovery.
+        /// The oldest index at which the engine knows which databases existed.
         var recoveredIndex = LogIndex.zero
+        /// The start of each snapshot that is being sent.
+        var copyStarts: [LogIndex] = []
         /// Why the engine was closed, or `nil` if it is open.
         var closeReason: String?
 
@@ -233,7 +235,12 @@ public final class Engine: Sendable {
 
     /// Tells the log which entries it may remove, because no database file needs them anymore.
     private func releaseEntries() {
-        self.parts.replicator.release(through: self.state.withLock { self.savedIndex(&$0) })
+        let saved = self.state.withLock { state in
+            let saved = self.savedIndex(&state)
+            self.forgetDeletedDatabases(through: saved, &state)
+            return saved
+        }
+        self.parts.replicator.release(through: saved)
     }
 
     /// Returns the index up to which all database files are known to be complete. The result never decreases.

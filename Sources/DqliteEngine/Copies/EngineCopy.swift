@@ -8,7 +8,7 @@ internal import Synchronization
 /// A copied file can contain pages from different times. To repair it, apply the log entries after ``start`` in order,
 /// at least up to the index that ``endFile()`` returns. The file then equals the database at the last applied entry.
 /// This works because writing a page image twice gives the same result. If the database shrinks during the copy, these
-/// entries also truncate the copied file.
+/// entries also truncate the copied file. A database that was deleted after the start has a file with a blank page.
 ///
 /// Use the snapshot on one thread at a time. Its methods may wait for the disk. For each file, call ``nextFile()``,
 /// then ``read(into:)`` until it returns 0, then ``endFile()``. Call ``finish()`` at the end.
@@ -43,10 +43,18 @@ public final class EngineCopy: Sendable {
     }
 
     private struct OpenFile {
-        let database: Database
+        enum Content {
+            case stored(Database)
+            /// The blank page that the entry at this index has left.
+            case deleted(at: LogIndex)
+        }
+
+        let content: Content
         let size: Int
         var offset = 0
     }
+
+    private static let pageSize = Int(RP_PAGE_SIZE)
 
     /// The index at which the snapshot starts. All files contain the changes of all entries up to this one.
     public let start: LogIndex
@@ -63,7 +71,10 @@ public final class EngineCopy: Sendable {
     }
 
     deinit {
-        if let file = self.state.withLock({ $0.current }) { self.engine.endUse(of: file.database) }
+        if case .stored(let database) = self.state.withLock({ $0.current })?.content {
+            self.engine.endUse(of: database)
+        }
+        self.engine.endCopy(start: self.start)
     }
 
     /// Opens the next file, or returns `nil` if there are no more.
@@ -71,22 +82,31 @@ public final class EngineCopy: Sendable {
         try self.state.withLock { state throws(EngineError) in
             precondition(state.current == nil, "call endFile() before nextFile()")
             while let name = state.names.popFirst() {
-                do throws(EngineError) {
-                    let database = try self.engine.beginUse(of: name)
-                    let size = database.storedPages * Int(RP_PAGE_SIZE)
-                    if size > 0 {
-                        state.current = OpenFile(database: database, size: size)
-                        return File(name: name.name, size: size)
-                    }
-                    self.engine.endUse(of: database)
-                } catch {
-                    guard error.code == FailureCode.databaseNotFound else { throw error }
-                }
-                // The database was deleted. The receiver must apply the entries up to the deletion.
-                state.newestIntent = max(state.newestIntent, try self.engine.progress(of: name).done)
+                guard let file = try self.open(name) else { continue }
+                state.current = file
+                return File(name: name.name, size: file.size)
             }
             return nil
         }
+    }
+
+    /// Returns `nil` if the database was empty at the start, so that its entries create it.
+    private func open(_ name: DatabaseKey) throws(EngineError) -> OpenFile? {
+        do throws(EngineError) {
+            let database = try self.engine.beginUse(of: name)
+            let size = database.storedPages * Self.pageSize
+            if size > 0 { return OpenFile(content: .stored(database), size: size) }
+            self.engine.endUse(of: database)
+        } catch {
+            guard error.code == FailureCode.databaseNotFound else { throw error }
+        }
+        #if PlantedDefects
+            if self.engine.configuration.defects.contains(.omitsDeletedDatabases) { return nil }
+        #endif
+        // The entries before a deletion build on a file that is gone. The receiver must know that what they produce is
+        // no database, exactly as for a file that has shrunk.
+        let deletion = try self.engine.progress(of: name).done
+        return deletion > self.start ? OpenFile(content: .deleted(at: deletion), size: Self.pageSize) : nil
     }
 
     /// Reads the next bytes of the file.
@@ -95,12 +115,20 @@ public final class EngineCopy: Sendable {
     public func read(into memory: UnsafeMutableRawBufferPointer) throws(EngineError) -> Int {
         try self.state.withLock { state throws(EngineError) in
             guard let file = state.current else { preconditionFailure("call nextFile() before read(into:)") }
-            let pageSize = Int(RP_PAGE_SIZE)
-            // The file may have shrunk.
-            let count = max(0, min(memory.count, min(file.size, file.database.storedPages * pageSize) - file.offset))
-            let end = (file.offset + count + pageSize - 1) / pageSize
-            try file.database.readStored(file.offset / pageSize..<end).withUnsafeBytes { pages in
-                memory.copyMemory(from: .init(rebasing: pages.dropFirst(file.offset % pageSize).prefix(count)))
+            var count = min(memory.count, file.size - file.offset)
+            var pages: [UInt8]
+            switch file.content {
+            case .stored(let database):
+                // The file may have shrunk.
+                count = max(0, min(count, database.storedPages * Self.pageSize - file.offset))
+                let end = (file.offset + count + Self.pageSize - 1) / Self.pageSize
+                pages = try database.readStored(file.offset / Self.pageSize..<end)
+            case .deleted:
+                pages = [UInt8](repeating: 0, count: Self.pageSize)
+                rp_blank_page(&pages)
+            }
+            pages.withUnsafeBytes { pages in
+                memory.copyMemory(from: .init(rebasing: pages.dropFirst(file.offset % Self.pageSize).prefix(count)))
             }
             state.current?.offset += count
             return count
@@ -113,12 +141,19 @@ public final class EngineCopy: Sendable {
     public func endFile() throws(EngineError) -> FileEnd {
         let file = self.state.withLock { $0.current.take() }
         guard let file else { preconditionFailure("call nextFile() before endFile()") }
-        defer { self.engine.endUse(of: file.database) }
-        // A checkpoint records its intent before it writes pages, so look at the intent after the last read.
-        let progress = try self.engine.progress(of: DatabaseKey(file.database.name))
-        self.state.withLock { $0.newestIntent = max($0.newestIntent, progress.intent) }
-        let isNeeded = progress.needsFile || progress.intent > max(progress.done, self.start)
-        return FileEnd(intent: progress.intent, digest: isNeeded ? progress.digest : 0)
+        let end: FileEnd
+        switch file.content {
+        case .stored(let database):
+            defer { self.engine.endUse(of: database) }
+            // A checkpoint records its intent before it writes pages, so look at the intent after the last read.
+            let progress = try self.engine.progress(of: DatabaseKey(database.name))
+            let isNeeded = progress.needsFile || progress.intent > max(progress.done, self.start)
+            end = FileEnd(intent: progress.intent, digest: isNeeded ? progress.digest : 0)
+        case .deleted(let index):
+            end = FileEnd(intent: index)
+        }
+        self.state.withLock { $0.newestIntent = max($0.newestIntent, end.intent) }
+        return end
     }
 
     /// Ends the snapshot.

@@ -9,8 +9,9 @@ package struct SnapshotSettings: Sendable {
     var maximumChunkSize = 1 << 20
     /// How long each side waits for the next message from the other side.
     package var timeout: Duration = .seconds(60)
-    /// The maximum number of databases in a snapshot.
-    var maximumDatabases = 1024
+    /// The maximum number of databases in a snapshot, including those that were deleted after its start. It does not
+    /// follow the limit for creating databases, because a node must be able to receive everything that is committed.
+    var maximumDatabases = 1 << 17
     /// The closure that returns how long to pause after a chunk, given how long the receiver took to acknowledge it.
     var pause: @Sendable (_ lastChunk: Duration) -> Duration = SnapshotSettings.defaultPause
 

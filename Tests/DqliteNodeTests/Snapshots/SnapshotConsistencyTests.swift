@@ -124,6 +124,52 @@ import Testing
         try Self.catchUp(try Self.follower(with: grown), with: leader, [Self.name])
     }
 
+    /// An idle database holds the start of the snapshot back, so the receiver applies entries that are older than the
+    /// file of another database, or than its deletion.
+    @Test("a database can shrink or be deleted after the start of a snapshot", arguments: [false, true])
+    func databaseShrinksAfterStart(isDeleted: Bool) throws {
+        let leader = SimulatedNode(
+            seed: 3, engine: { ($0.checkpointIdleLimit, $0.checkpointPages) = (.seconds(999), 8) })
+        try leader.start()
+        let (engine, client) = (try #require(leader.engine), try leader.session(Self.name))
+        try client.exec(
+            "CREATE TABLE t AS WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200) "
+                + "SELECT randomblob(3000) AS b FROM n")
+        try Self.checkpoint(leader)
+        try leader.session("idle").exec("CREATE TABLE u (a)")
+        try client.exec("UPDATE t SET b = randomblob(3000) WHERE rowid % 9 = 0")
+        try client.exec("PRAGMA user_version = 1")
+        let beforeShrinking = try #require(leader.log?.status.lastIndex)
+        if isDeleted {
+            client.close()
+            engine.deleteDatabase(Self.name) { #expect(throws: Never.self, performing: $0.get) }
+            while FileManager.default.fileExists(atPath: "\(engine.directory)/\(Self.name)") { sched_yield() }
+        } else {
+            try client.exec("DELETE FROM t WHERE rowid > 10; VACUUM")
+            try client.exec("UPDATE t SET b = randomblob(3000)")
+            while engine.state.withLock({ $0.progress(of: DatabaseKey(Self.name))?.done }) ?? .zero <= beforeShrinking {
+                sched_yield()
+            }
+        }
+        let content = try SnapshotContent(of: leader)
+        #expect(content.metadata.index < beforeShrinking && content.newestIntent > beforeShrinking)
+
+        // The follower saves what it has in between, and restarts.
+        let follower = try Self.follower(with: content)
+        try follower.openEngine()
+        try follower.append(from: try #require(leader.log))
+        try follower.apply(through: beforeShrinking)
+        #expect(throws: EngineError.self) { try follower.engine?.finishRecovery() }
+        follower.stop()
+        #expect(try follower.open() == nil)
+        try Self.catchUp(follower, with: leader, isDeleted ? ["idle"] : ["idle", Self.name])
+        #expect(follower.engine?.damage == [:])
+        #expect(
+            try follower.session(Self.name).query("SELECT count(*) FROM sqlite_schema") == [
+                [.integer(isDeleted ? 0 : 1)]
+            ])
+    }
+
     @Test(
         "a snapshot starts at the last entry that all files contain, and reports its index before it copies files")
     func firstIndex() throws {
