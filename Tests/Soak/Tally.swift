@@ -3,7 +3,7 @@ import DqliteClient
 import SoakChecks
 import Synchronization
 
-/// What the clients of a run have done so far.
+/// The progress of the clients of a run.
 final class Tally: Sendable {
     enum Activity: String, CaseIterable {
         case write = "single writes"

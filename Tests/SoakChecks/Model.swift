@@ -37,7 +37,8 @@ package struct Model: Sendable {
         CREATE TRIGGER run_step INSTEAD OF INSERT ON change BEGIN
             UPDATE progress SET step = CASE step WHEN new.step - 1 THEN new.step END WHERE writer = new.writer;
             UPDATE item SET step = new.step, payload = new.payload WHERE id IN (SELECT value FROM json_each(new.items));
-            INSERT INTO event SELECT new.writer * \(Self.eventsPerWriter) + new.step * \(Self.eventsPerStep) + key, value
+            INSERT INTO event
+                SELECT new.writer * \(Self.eventsPerWriter) + new.step * \(Self.eventsPerStep) + key, value
                 FROM json_each(new.keys);
             DELETE FROM event WHERE id >= new.writer * \(Self.eventsPerWriter) AND id < new.writer
                 * \(Self.eventsPerWriter) + (new.step + 1 - \(Self.eventLifetime)) * \(Self.eventsPerStep);
@@ -51,7 +52,8 @@ package struct Model: Sendable {
         let items = Self.items(of: writer)
         return """
             INSERT INTO progress VALUES (\(writer), 0);
-            WITH n (id) AS (SELECT \(items.lowerBound) UNION ALL SELECT id + 1 FROM n WHERE id + 1 < \(items.upperBound))
+            WITH n (id) AS
+                (SELECT \(items.lowerBound) UNION ALL SELECT id + 1 FROM n WHERE id + 1 < \(items.upperBound))
             INSERT INTO item SELECT id, 0, '\(self.payload(writer, 0))' FROM n;
             """
     }
