@@ -1,5 +1,6 @@
 import BenchmarkSupport
 import DqliteClient
+import DqliteProtocol
 import SoakChecks
 import Synchronization
 
@@ -89,11 +90,21 @@ final class Tally: Sendable {
         while true {
             do {
                 return try await body()
-            } catch let error as DqliteError where error.with(outcome: .notCommitted).canBeRetried {
+            } catch let error as DqliteError where error.isPassing {
                 if deadline < .now { throw error }
                 self.state.withLock { $0.retries += 1 }
                 try await Task.sleep(for: .milliseconds(50))
             }
         }
+    }
+}
+
+extension DqliteError {
+    /// Whether a healthy cluster can cause this error.
+    fileprivate var isPassing: Bool {
+        // A node returns the first two codes while it installs a snapshot, and a new leader the others.
+        let codes = [FailureCode.interrupted, FailureCode.cannotOpen, FailureCode.noReceipt, FailureCode.responseLost]
+        return self.with(outcome: .notCommitted).canBeRetried
+            || codes.contains { $0 == self.server?.extendedResultCode }
     }
 }
