@@ -9,6 +9,9 @@ import Hummingbird
 
 @main struct Service {
     static func main() async throws {
+        // Neither a stalled reader of the log nor SIGHUP may stop the node.
+        DqliteLogOutput.bootstrap()
+        signal(SIGHUP, SIG_IGN)
         // An imported SQLite file already has the table of the first migration.
         let migrations = Migrations.all.assumingApplied(through: "0001_create_bookmark")
         let database = DqliteDatabase("bookmarks", configuration: .environment(), migrations: migrations)
