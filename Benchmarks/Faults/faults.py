@@ -7,6 +7,7 @@ Usage: faults.py DQLITE [SCENARIO...]
 import contextlib
 import signal
 import statistics
+import subprocess
 import sys
 import threading
 import time
@@ -58,6 +59,43 @@ def full_disk(dqlite: str) -> str:
         full.folder.with_suffix(".full").unlink()
         rest = wait_until(lambda: cluster.leader([full, other]))
         return f"a leader is elected after {elected:.1f} s, and writes continue {rest:.1f} s after the disk has space"
+
+
+def follower_cannot_apply(dqlite: str) -> str:
+    with running(dqlite, 3, ["--memory-limit", "64MiB"], is_faulty=True) as cluster:
+        leader = cluster.leader()
+        stuck, other = cluster.others(leader)
+        other.link.delay = 0.02
+        stuck.folder.with_suffix(".packed").touch()
+        Session(leader.port).run("CREATE TABLE t AS SELECT zeroblob(20000000) FROM (VALUES (1), (2), (3), (4))")
+        reported = wait_until(lambda: "cannot apply" in str(cluster.status()), limit=30)
+        leader.process.terminate()
+        served = wait_until(lambda: cluster.leader([other]))
+        stuck.folder.with_suffix(".packed").unlink()
+        rest = wait_until(lambda: "cannot apply" not in str(cluster.status()), limit=30)
+        return f"reported after {reported:.1f} s, another leads after {served:.1f} s, and it ends after {rest:.1f} s"
+
+
+def full_followers(dqlite: str) -> str:
+    with running(dqlite, 3, ["--log-segment-size", "4MiB"], is_faulty=True) as cluster:
+        leader = cluster.leader()
+        fill(leader, 1)
+        term = cluster.elections()
+        for node in cluster.others(leader):
+            node.folder.with_suffix(".full").touch()
+        start = time.monotonic()
+        with contextlib.suppress(OSError):
+            Session(leader.port, "large").run("CREATE TABLE t AS SELECT zeroblob(30000000)")
+            raise SystemExit("the transaction was committed on one disk")
+        failed = time.monotonic() - start
+        Session(leader.port).run("SELECT count(*) FROM t")
+        delete = [dqlite, "database", "delete", "--members", cluster.members, "--yes", "test"]
+        subprocess.run(delete, check=True, capture_output=True)
+        for node in cluster.others(leader):
+            node.folder.with_suffix(".full").unlink()
+        rest = wait_until(lambda: cluster.status()["healthy"], limit=30)
+        elections = cluster.elections() - term
+        return f"the write fails after {failed:.1f} s, with {elections} elections; healthy {rest:.1f} s after the end"
 
 
 def hung_disk(dqlite: str) -> str:
@@ -134,6 +172,7 @@ def round_trips(dqlite: str) -> str:
 if __name__ == "__main__":
     if len(sys.argv) < 2:
         sys.exit(__doc__)
-    for scenario in frozen_sender, full_disk, hung_disk, slow_link, busy_snapshot, round_trips:
+    disks = full_disk, follower_cannot_apply, full_followers, hung_disk
+    for scenario in frozen_sender, *disks, slow_link, busy_snapshot, round_trips:
         if scenario.__name__ in sys.argv[2:] or len(sys.argv) == 2:
             print(f"{scenario.__name__}: {scenario(sys.argv[1])}", flush=True)

@@ -1,11 +1,12 @@
 // Preload this library into a program to break its disk. While the file $FAULTY_DISK.hung exists, syncs wait. While
-// $FAULTY_DISK.full exists, files cannot be allocated.
+// $FAULTY_DISK.full exists, files cannot be allocated. While $FAULTY_DISK.packed exists, writes cannot extend files.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static bool is(const char *fault) {
@@ -24,6 +25,15 @@ int fsync(int fd) {
 }
 int fdatasync(int fd) {
     return synchronize("fdatasync", fd);
+}
+
+ssize_t pwrite(int fd, const void *bytes, size_t count, off_t offset) {
+    struct stat status;
+    if (is("packed") && fstat(fd, &status) == 0 && offset + (off_t)count > status.st_size) {
+        errno = ENOSPC;
+        return -1;
+    }
+    return ((ssize_t(*)(int, const void *, size_t, off_t))dlsym(RTLD_NEXT, "pwrite"))(fd, bytes, count, offset);
 }
 
 int posix_fallocate(int fd, off_t offset, off_t size) {

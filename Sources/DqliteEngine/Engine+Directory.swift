@@ -89,11 +89,7 @@ extension Engine {
     }
 
     /// Returns the number of free bytes on the disk of a directory, or `nil` if it is not known.
-    package static func freeSpace(in directory: String) -> Int? {
-        var status = statvfs()
-        return statvfs(directory, &status) == 0 && status.f_blocks > 0
-            ? Int(status.f_bavail) * Int(status.f_frsize) : nil
-    }
+    package static func freeSpace(in directory: String) -> Int? { DiskSpace(at: directory)?.free }
 }
 
 /// Inside of ``Engine``, the name `close` refers to its method.

@@ -125,7 +125,10 @@ public final class Engine: Sendable {
                 limit: configuration.maximumTemporarySize, growsWithDatabase: configuration.temporarySizeGrows),
             sessionMemory: SessionMemory(limit: configuration.maximumSessionMemory),
             damaged: DamagedDatabases(hasOtherCopies: configuration.hasOtherCopies, events: events),
-            receipts: ReceiptStore(limit: configuration.maximumReceiptMemory), events: events)
+            receipts: ReceiptStore(limit: configuration.maximumReceiptMemory),
+            space: SpaceLedger(
+                freeSpace: { [directory = self.directory] in configuration.freeSpace(directory) },
+                now: { [clock = self.clock] in clock.now }), events: events)
         self.state = Mutex(State(checkpoints: checkpoints))
         self.recoveryTarget = checkpoints.values.reduce(.zero) { $1.intent > $1.done ? max($0, $1.intent) : $0 }
         guard self.pool.start(), self.lanePool.start(), self.checkpointPool.start(), self.clock.start() else {
@@ -147,57 +150,6 @@ public final class Engine: Sendable {
     }
 
     // MARK: Raft
-
-    /// Applies a committed entry. Pass the entries in log order, one at a time, but omit those that the completion of a
-    /// proposal applies. Entries that were applied before are skipped.
-    ///
-    /// - Throws: An error if this version does not support the entry or cannot apply it. After an error, the node must
-    ///   stop.
-    public func apply(_ command: [UInt8], at index: LogIndex) throws(EngineError) {
-        let result = command.withUnsafeBytes { bytes -> Result<Void, EngineError> in
-            do throws(EngineError) {
-                return .success(try self.apply(bytes, at: index))
-            } catch {
-                return .failure(error)
-            }
-        }
-        try result.get()
-    }
-
-    private func apply(_ command: UnsafeRawBufferPointer, at index: LogIndex) throws(EngineError) {
-        let frames: FramesView
-        do {
-            frames = try FramesView(command)
-        } catch {
-            // The entry has matched its checksum, so it is not damaged.
-            throw EngineError(
-                code: FailureCode.unsupportedFormat,
-                message: "entry \(index) was written by a newer version, and cannot be read: \(error)")
-        }
-        let name = try DatabaseName(entry: frames.database, at: index).file
-        // Keep the receipts even if the file already has the pages.
-        self.parts.receipts.begin(after: index.previous)
-        if let receipts = frames.receipts { self.parts.receipts.add(Array(receipts), of: DatabaseKey(name), at: index) }
-        defer { self.state.withLock { $0.applying = nil } }
-        do throws(EngineError) {
-            let database = try self.state.withLock { state throws(EngineError) in
-                let database = try self.database(named: name, isNeeded: true, &state)
-                state.applying = database
-                return database
-            }
-            try database.apply(frames.pages, frames.part, at: index)
-        } catch {
-            guard self.parts.damaged.skips(index, of: DatabaseKey(name)) else { throw error }
-        }
-        self.skip(index)
-    }
-
-    /// Applies a committed entry of any kind. Only commands change databases.
-    public func apply(_ entry: Entry) throws(EngineError) {
-        if entry.kind == .barrier { for database in self.openDatabases { database.discardParts() } }
-        guard entry.kind == .command else { return self.skip(entry.index) }
-        try self.apply(entry.data, at: entry.index)
-    }
 
     /// Skips a committed entry that is not a command. All entries before it must have been applied.
     public func skip(_ index: LogIndex) {
@@ -308,7 +260,7 @@ public final class Engine: Sendable {
 
     /// Closes the files of databases that nothing uses if more than `limit` databases are open. Otherwise, they could
     /// use up the file descriptors of the process.
-    private static func closeIdleDatabases(_ state: inout State, limit: Int) {
+    static func closeIdleDatabases(_ state: inout State, limit: Int) {
         guard state.databases.count > limit else { return }
         let idle = state.databases.filter { $0.value.sessions == 0 }.sorted { $0.value.lastUse < $1.value.lastUse }
         for (key, _) in idle.prefix(state.databases.count - limit) { _ = self.closeIfComplete(key, &state) }

@@ -19,6 +19,7 @@ public final class Log: Sendable {
         /// Whether the log was released without being closed. It must then write nothing.
         var isAbandoned = false
         var damageHandler: (@Sendable (LogError) -> Void)?
+        var mayAllocate: @Sendable (Int) -> Bool = { _ in true }
     }
 
     /// The state of a log at one point in time.
@@ -109,7 +110,9 @@ public final class Log: Sendable {
             }
             guard let (action, current) = next else { break }
             var worker = current
-            let result = worker.result(of: action)
+            let result = worker.result(of: action) { size in
+                monitor.withLock { $0.machine.isDesperate ? nil : $0.mayAllocate }?(size) ?? true
+            }
             let outcomes = monitor.withLock { state in
                 switch action {
                 case .begin(let segment, _): state.files[segment.number] = worker.file
@@ -265,6 +268,20 @@ public final class Log: Sendable {
     /// - Parameter size: The size of the batch in bytes, as in ``isPrepared(for:)``.
     public func hasSpace(for size: Int) -> Bool {
         self.state.withLock { $0.machine.hasSpace(for: Self.recordSize(ofBatch: size)) }
+    }
+
+    /// The space that is allocated and not used yet.
+    package var space: LogSpace { self.state.withLock { $0.machine.space } }
+
+    /// See ``LogConfiguration/deletionReserve``.
+    package var deletionReserve: Int { self.state.withLock { $0.machine.configuration.deletionReserve } }
+
+    /// Tries again to allocate space if that has failed. Does not wait for the result.
+    package func retryAllocation() { if self.state.withLock({ $0.machine.retryAllocation() }) { self.state.wake() } }
+
+    /// Sets a function that returns whether the log may take this many bytes of the disk. The log's thread calls it.
+    package func limitAllocations(_ mayAllocate: @escaping @Sendable (Int) -> Bool) {
+        self.state.withLock { $0.mayAllocate = mayAllocate }
     }
 
     static func recordSize(ofBatch size: Int) -> Int { Record.headerSize + 24 + size }

@@ -17,4 +17,7 @@ public struct LogConfiguration: Hashable, Sendable {
     /// The space at the end of a segment that commands must leave free. It allows the log to record a checkpoint on a
     /// full disk, after which old segments can be removed.
     var reserve: Int { min(self.segmentSize / 8, 64 << 10) }
+
+    /// The further space that a leader leaves free unless a command frees disk space, as a deletion does.
+    package var deletionReserve: Int { min(self.segmentSize / 8, 256 << 10) }
 }

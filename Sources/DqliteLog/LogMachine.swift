@@ -95,6 +95,9 @@ struct LogMachine: Sendable {
     private var hasJustRetired = false
     private var spare = Spare.none
     private var cannotPrepareAhead = false
+    /// The size of the commands that fit into the spare file, if it is ready.
+    private var spareRoom = 0
+    private var allocationFailure: LogError?
     private var currentAction: Action?
     private var currentItems: [Item] = []
     private(set) var failure: LogError?
@@ -238,6 +241,32 @@ struct LogMachine: Sendable {
         return last.end + size + self.configuration.reserve <= last.size
     }
 
+    /// The space that is allocated and not used yet. A record never spans two files, so their rests do not add up.
+    var space: LogSpace {
+        let rest = self.segments.last.map { $0.size - $0.end - self.configuration.reserve } ?? 0
+        let hasSpare = if case .ready = self.spare { true } else { false }
+        return LogSpace(
+            room: max(0, rest, hasSpare ? self.spareRoom : 0),
+            claim: hasSpare || self.segments.count > 1 ? 0 : self.configuration.segmentSize,
+            failure: self.allocationFailure)
+    }
+
+    /// Whether the reserve for checkpoint records is running out. No checkpoint could then use the space that the log
+    /// leaves to the database files, so the log may take it.
+    var isDesperate: Bool { self.segments.last.map { $0.size - $0.end < self.configuration.reserve / 2 } ?? true }
+
+    /// Tries again to create the spare file if that has failed, even if no record needs it.
+    ///
+    /// - Returns: `true` if there is a new action.
+    mutating func retryAllocation() -> Bool {
+        guard self.allocationFailure != nil else { return false }
+        switch self.spare {
+        case .none, .failed: self.spare = .requested(size: self.configuration.segmentSize, ahead: true)
+        case .requested, .preparing, .ready, .assigned: return false
+        }
+        return true
+    }
+
     /// Lets new segments omit the checkpoint progress of a database that no longer exists. They contain it as long as
     /// the log has entries that the last checkpoint includes.
     mutating func deletedDatabase(_ name: String) {
@@ -260,14 +289,17 @@ struct LogMachine: Sendable {
             + self.configurations.carried.map { Record(.configuration($0)) }
     }
 
+    /// The size of a new segment's header and of these records.
+    private var startSize: Int {
+        self.checkpoints.keys.reduce(Segment.headerSize) { $0 + Record.checkpointSize($1.name) }
+            + self.configurations.carried.reduce(0) { $0 + Record.configurationSize($1) }
+    }
+
     /// Requests a spare file that is large enough for a segment with `size` bytes of new records.
     ///
     /// - Returns: The size of the spare file, or `nil` if the file is not ready yet.
     private mutating func prepareSpare(for size: Int) throws(LogError) -> Int? {
-        let start =
-            self.checkpoints.keys.reduce(Segment.headerSize) { $0 + Record.checkpointSize($1.name) }
-            + self.configurations.carried.reduce(0) { $0 + Record.configurationSize($1) }
-        let needed = start + size
+        let needed = self.startSize + size
         let request = Spare.requested(
             size: needed <= self.configuration.segmentSize ? self.configuration.segmentSize : (needed + 4095) & ~4095,
             ahead: false)
@@ -365,7 +397,10 @@ struct LogMachine: Sendable {
         switch (action, result) {
         case (.prepareSpare(let size), .success):
             self.spare = .ready(size: size)
+            self.spareRoom = size - self.startSize - self.configuration.reserve
+            self.allocationFailure = nil
         case (.prepareSpare, .failure(let error)) where error.operation != .sync:
+            self.allocationFailure = error.isDiskFull ? .noSpace(error) : .notPrepared(error)
             if case .preparing(_, ahead: false) = self.spare {
                 self.spare = .failed(error)
             } else {

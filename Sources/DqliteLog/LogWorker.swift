@@ -25,8 +25,17 @@ struct LogWorker: Sendable {
         self.zeroedUpTo = end
     }
 
-    mutating func result(of action: LogMachine.Action) -> Result<Void, LogFileError> {
+    /// - Parameter mayAllocate: Returns whether the log may take this many bytes of the disk.
+    mutating func result(
+        of action: LogMachine.Action, mayAllocate: (Int) -> Bool = { _ in true }
+    ) -> Result<Void, LogFileError> {
         do throws(LogFileError) {
+            if case .prepareSpare(let size) = action, !mayAllocate(size) {
+                // An earlier spare file may occupy the space.
+                self.spare = nil
+                try? self.fileSystem.remove(Segment.spareName)
+                guard mayAllocate(size) else { throw .reserved }
+            }
             return .success(try self.perform(action))
         } catch {
             return .failure(error)

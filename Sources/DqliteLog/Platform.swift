@@ -78,6 +78,9 @@ extension LogFileError {
         Self(.read, file: file, code: ENODATA, reason: reason)
     }
 
+    /// The disk has no space for another segment, apart from what the database files need.
+    static var reserved: Self { Self(.allocate, file: "a segment", code: ENOSPC) }
+
     /// The system could not create a thread.
     static var noThread: Self { Self(.create, file: "a thread", code: EAGAIN) }
 }

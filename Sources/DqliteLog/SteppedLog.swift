@@ -86,6 +86,12 @@ package struct SteppedLog: Sendable {
         try self.machine.prepare(Log.recordSize(ofBatch: size))
     }
 
+    /// See ``Log/space``.
+    package var space: LogSpace { self.machine.space }
+
+    /// See ``Log/retryAllocation()``.
+    package mutating func retryAllocation() { _ = self.machine.retryAllocation() }
+
     /// Removes the segments that are no longer needed.
     package mutating func truncateHead(_ retention: LogRetention) -> LogTruncation {
         self.machine.truncateHead(retention)
@@ -102,11 +108,13 @@ package struct SteppedLog: Sendable {
 
     /// Performs the action that was started.
     ///
+    /// - Parameter mayAllocate: See ``Log/limitAllocations(_:)``.
     /// - Returns: The outcomes of records that are now durable or have failed.
-    package mutating func finishAction() -> [Outcome] {
+    package mutating func finishAction(mayAllocate: (Int) -> Bool = { _ in true }) -> [Outcome] {
         guard let action = self.action else { preconditionFailure("no action was started") }
         self.action = nil
-        let result = self.worker.result(of: action)
+        let isDesperate = self.machine.isDesperate
+        let result = self.worker.result(of: action) { isDesperate || mayAllocate($0) }
         switch action {
         case .begin(let segment, _): self.files[segment.number] = self.worker.file
         case .retire(let number): self.files[number] = nil

@@ -18,6 +18,8 @@ public struct DataReport: Hashable, Sendable {
     public var repair = Repair.unsupported
     /// The latest states in which the sender knows the members' directories to have been.
     public var sightings: [Sighting] = []
+    /// Only responses to the leader contain this.
+    package var capacity = Capacity()
 
     public init() {}
 }

@@ -27,6 +27,7 @@ struct Leadership: Sendable {
     /// Uncommitted proposals, and their total size in bytes.
     private var uncommitted: [(index: LogIndex, size: Int)] = []
     private(set) var uncommittedSize = 0
+    var uncommittedCount: Int { self.uncommitted.count }
 
     init(firstOwnIndex: LogIndex, settings: RaftSettings) {
         self.firstOwnIndex = firstOwnIndex

@@ -20,6 +20,8 @@ struct Progress: Sendable {
     private(set) var damagedInRound: UInt64?
     /// Whether the peer knows that it has lost data, and has not caught up yet.
     private var isRestored = false
+    /// The capacity in the peer's newest response.
+    private(set) var capacity = Capacity()
     var state = State.probe
     /// The index of the last entry that is known to be durable on the peer and to match (`matchIndex` in figure 2).
     var match = LogIndex.zero
@@ -83,10 +85,14 @@ struct Progress: Sendable {
     /// Whether the peer may become a voter or the leader.
     var isHealthy: Bool { self.damagedInRound == nil && !self.isRestored && self.lostInRound == nil }
 
+    /// Whether the peer could serve clients as the leader.
+    var mayLead: Bool { self.isHealthy && !self.capacity.cannotApply }
+
     /// Records the report in a response to `round`, before the round counts as acknowledged. Responses to the same
     /// round can overtake each other, so only a newer round ends a problem.
     mutating func received(_ report: DataReport, of round: UInt64, in currentRound: UInt64) {
         guard round >= self.roundAcknowledged else { return }
+        self.capacity = report.capacity
         let isNewer = round > self.roundAcknowledged
         if report.isDamaged || isNewer {
             self.damagedInRound = report.isDamaged ? self.damagedInRound ?? currentRound : nil

@@ -20,11 +20,14 @@ extension Raft {
         return self.now - contact < self.settings.electionTimeout
     }
 
+    /// Whether this node would serve no clients as the leader, or not for all databases.
+    private var cannotServe: Bool { self.isDamaged || self.capacity.cannotApply }
+
     mutating func electionTimedOut() {
         self.resetElectionTimer()
         guard self.isOnlyVoter || !self.protectsLeader else { return }
-        // A damaged node must lead if the healthy voters lack some of its entries.
-        if self.isDamaged, !self.isOnlyVoter, self.skippedElections < Self.electionsLeftToOthers {
+        // Such a node must still lead if the healthy voters lack some of its entries.
+        if self.cannotServe, !self.isOnlyVoter, self.skippedElections < Self.electionsLeftToOthers {
             self.skippedElections += 1
             return self.becomeFollower(term: self.term, leader: nil)
         }
@@ -142,9 +145,9 @@ extension Raft {
     }
 
     /// Starts an election because the leader has requested it (thesis 3.10). The request is valid only if this node has
-    /// the leader's complete log, and is not damaged.
+    /// the leader's complete log, and could serve clients.
     mutating func received(_ request: TimeoutNow, from sender: NodeID) {
-        guard request.term == self.term, sender == self.leader, self.role == .follower, !self.isDamaged,
+        guard request.term == self.term, sender == self.leader, self.role == .follower, !self.cannotServe,
             request.lastLogIndex == self.log.lastIndex, request.lastLogTerm == self.log.lastTerm
         else { return }
         self.campaign(.transfer)

@@ -37,7 +37,7 @@ extension Raft {
 
     // MARK: Leadership transfer (thesis 3.10)
 
-    /// Transfers leadership to another voter, whose data must not be damaged or lost.
+    /// Transfers leadership to another voter, whose data must not be damaged or lost, and which must apply its entries.
     ///
     /// During the transfer, this node rejects proposals. Once the target has the complete log, this node asks it to
     /// start an election. If the target is not elected within an election timeout, this node accepts proposals again.
@@ -48,7 +48,7 @@ extension Raft {
         self.checkInvariants()
         defer { self.checkInvariants() }
         let leadership = try self.requireLeadership()
-        let voters = leadership.peers.filter { self.configuration.isVoter($0.id) && $0.isHealthy }
+        let voters = leadership.peers.filter { self.configuration.isVoter($0.id) && $0.mayLead }
         let best = voters.max { ($0.recentlyActive ? 1 : 0, $0.match) < ($1.recentlyActive ? 1 : 0, $1.match) }
         guard let chosen = target ?? best?.id, voters.contains(where: { $0.id == chosen }) else {
             throw .invalidTransferTarget(target)
@@ -67,7 +67,7 @@ extension Raft {
     mutating func continueTransfer() {
         guard let leadership = self.leadership, let transfer = leadership.transfer, !transfer.timeoutNowSent,
             let position = leadership.position(of: transfer.target),
-            leadership.peers[position].match == self.log.lastIndex, leadership.peers[position].isHealthy
+            leadership.peers[position].match == self.log.lastIndex, leadership.peers[position].mayLead
         else { return }
         self.leadership?.transfer?.timeoutNowSent = true
         self.leadership?.leaseForfeited = true

@@ -11,6 +11,7 @@ extension Raft {
         ready.write = self.takeWrite()
         ready.committedEntries = self.takeCommitted()
         self.addReports()
+        self.addCapacity()
         ready.messages = self.outbox
         ready.readStates = self.readStates
         ready.snapshotsNeeded = self.snapshotsNeeded

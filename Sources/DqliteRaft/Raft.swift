@@ -87,7 +87,9 @@ public struct Raft: Sendable {
     public internal(set) var isDamaged = false
     /// Whether the databases are damaged, and the cluster no longer needs the log and the vote of this node.
     public internal(set) var mayReplaceData = false
-    /// The number of election timeouts that this node has let pass because it is damaged, since it last knew a leader.
+    /// The capacity that this node reports to the leader. Its owner keeps it up to date.
+    package var capacity = Capacity()
+    /// The number of election timeouts that this node has left to others since it last knew a leader.
     var skippedElections = 0
 
     // The output for the next `Ready`.

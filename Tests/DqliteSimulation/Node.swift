@@ -260,6 +260,8 @@ final class Node: @unchecked Sendable {
             case .cannotCommit: self.cluster.checks.count("leaders that could not commit")
             case .logCannotGrow: self.cluster.checks.count("full disks")
             case .logCanGrow: self.cluster.checks.count("full disks with space again")
+            case .cannotApply: self.cluster.checks.count("nodes that could not apply")
+            case .appliesAgain: self.cluster.checks.count("nodes that applied again")
             case .logStalled: self.cluster.checks.count("leaders with stalled disks")
             case .writesSlowed: self.cluster.checks.count("writes slowed down")
             case .logLimitReached: self.cluster.checks.count("members dropped from the log")

@@ -121,9 +121,7 @@ public final class DatabaseCopy: Sendable {
     /// Returns the number of free bytes on the disk of a file if a copy of `size` bytes would need too many of them, or
     /// `nil` if there is enough space.
     package static func freeSpace(tooSmallFor size: Int, on descriptor: CInt) -> Int? {
-        var status = statvfs()
-        guard fstatvfs(descriptor, &status) == 0 else { return nil }
-        let free = Int(status.f_bavail) * Int(status.f_frsize)
+        guard let free = DiskSpace(of: descriptor)?.free else { return nil }
         return free < size + self.reserve ? free : nil
     }
 

@@ -43,7 +43,7 @@ extension Database {
     }
 
     /// An entry to propose, and the state of the database when ``nextCut()`` returned it.
-    private struct Cut {
+    struct Cut {
         var batch: Batch
         var part: Part
         var command: [UInt8]?
@@ -93,9 +93,10 @@ extension Database {
             // A batch records the term of its overlay, so that pages from one term are never proposed in another.
             guard self.isOfItsTerm(cut) else { throw .notLeader }
             guard let command else { throw .failed("cannot read the pages of a large transaction from the disk") }
-            if cut.part.isFirst, next.command == nil { try self.checkSpace(for: cut.batch) }
+            if cut.part.isFirst, next.command == nil { try self.reserveSpace(for: cut.batch) }
             try self.parts.replicator.propose(command, term: cut.term) { [cut] in self.completed(cut, $0) }
             self.state.withLock { $0.unfinishedTerm = cut.part.isLast ? nil : cut.term }
+            self.usedLog(command.count, isLast: cut.part.isLast)
             return true
         } catch {
             cut.command = command
@@ -130,6 +131,7 @@ extension Database {
         // Batches are proposed in order and without gaps, so no later batch of this overlay can be proposed.
         self.doomOverlay(
             loss, generation: cut.generation, endingTerm: rejection == .notLeader ? Term(cut.batch.term) : nil)
+        self.releaseUnusedSpace()
         for waiter in dropped { waiter.session.commitReached(waiter.ticket, .dropped(loss)) }
         if case .noSpace = loss { return }
         self.parts.events(.overlayLost(database: self.name, reason: loss.text))
@@ -142,11 +144,7 @@ extension Database {
         case .success(let index) where !cut.part.isLast: self.committed(cut.part, of: batch, at: index)
         case .success(let index):
             let code = self.pager.apply(batch, at: index.rawValue)
-            guard code.value == SQLITE_OK else {
-                let text = "entry \(index) could not be applied to \(self.path): \(code.text)"
-                self.lose(cut, .failed(text))
-                return self.parts.events(.failed(EngineError(code: UInt64(code.value), message: text)))
-            }
+            guard code.value == SQLITE_OK else { return self.postpone(cut, at: index, because: code) }
             self.noteExistence()
             let (receipts, digest) = (batch.receipts, self.pager.digest)
             if receipts.count > 0 { self.parts.receipts.add(receipts.bytes, of: DatabaseKey(self.name), at: index) }
@@ -176,14 +174,37 @@ extension Database {
         self.settled.withLock { self.settled.broadcast() }
     }
 
+    /// Keeps a committed batch that could not be applied, for ``retryUnapplied()``. Its clients continue to wait.
+    private func postpone(_ cut: Cut, at index: LogIndex, because code: ResultCode) {
+        do throws(EngineError) {
+            let obstacle = try self.obstacle(code, at: index)
+            self.state.withLock { $0.unapplied = (cut, index, obstacle.error) }
+            self.parts.unappliedBatch.exists.store(true, ordering: .releasing)
+        } catch {
+            self.lose(cut, .failed(error.message))
+            self.parts.events(.failed(error))
+        }
+    }
+
+    /// Tries again to apply this node's own batch.
+    ///
+    /// - Returns: The reason why it still has to wait, or `nil` if it does not.
+    func retryUnapplied() -> Obstacle? {
+        guard let (cut, index, _) = self.state.withLock({ $0.unapplied.take() }) else { return nil }
+        self.completed(cut, .success(index))
+        self.parts.unappliedBatch.exists.store(false, ordering: .releasing)
+        return self.state.withLock { $0.unapplied?.error }.map { Obstacle(error: $0, database: self) }
+    }
+
     /// Discards the overlay after a batch whose outcome this node will not learn.
-    private func lose(_ cut: Cut, _ loss: OverlayLoss) {
+    func lose(_ cut: Cut, _ loss: OverlayLoss) {
         self.doomOverlay(loss, generation: cut.generation, endingTerm: Term(cut.batch.term))
         let waiters = self.state.withLock { state in
             state.inFlight -= 1
             return state.gates.take(through: cut.part.isLast ? cut.batch.lastSequence : cut.previous)
         }
         self.dropAbandonedParts()
+        self.releaseUnusedSpace()
         for waiter in waiters { waiter.session.commitReached(waiter.ticket, .unknown(loss)) }
         self.lane.wake()
     }
@@ -232,32 +253,35 @@ extension Database {
 
     /// Applies an entry that does not belong to a batch in flight, for example an entry from another leader. Call this
     /// only while there is no overlay.
-    func apply(_ pages: [rp_page_image], _ part: Part, at index: LogIndex) throws(EngineError) {
+    ///
+    /// - Returns: The reason why the entry has to wait, or `nil` if it is applied.
+    func apply(_ pages: [rp_page_image], _ part: Part, at index: LogIndex) throws(EngineError) -> Obstacle? {
+        let (applied, isHeld) = self.state.withLock { ($0.appliedIndex, $0.checkpoint.holdsWriters) }
         // Skip an entry that was applied before, or that the file already contained when it was opened.
-        if index <= self.state.withLock({ $0.appliedIndex }) { return }
-        // Wait if pages arrive faster than the disk can store them.
-        self.settled.withLock {
-            while self.state.withLock({ $0.checkpoint.holdsWriters }) { _ = self.settled.wait(atMost: .seconds(1)) }
+        if index <= applied { return nil }
+        if isHeld {
+            let text = "entry \(index) waits until a checkpoint has copied pages into \(self.path)"
+            return Obstacle(
+                error: EngineError(code: FailureCode.busy, message: text), database: self, isBackpressure: true)
         }
         try self.checkDamage()
         if part.isFirst { self.discardParts() }
-        let code: ResultCode
         if part.count == 1 {
-            code = self.pager.apply(pages, at: index.rawValue)
+            let code = self.pager.apply(pages, at: index.rawValue)
+            guard code.value == SQLITE_OK else { return try self.obstacle(code, at: index) }
         } else {
-            guard let batch = try self.collect(pages, part, at: index) else { return }
-            code = self.pager.apply(batch, at: index.rawValue)
-        }
-        guard code.value == SQLITE_OK else {
-            throw EngineError(
-                code: UInt64(code.value), message: "entry \(index) cannot be applied to \(self.path): \(code.text)")
+            if pages.isEmpty { return nil }
+            if let obstacle = try self.collect(pages, part, at: index) { return obstacle }
+            guard part.isLast else { return nil }
         }
         self.noteExistence()
+        self.recordSize(Int(self.pager.statistics.pages))
         self.notifyWatchers(of: pages, part)
         let idleLimit = self.parts.configuration.checkpointIdleLimit
         let (now, digest) = (self.parts.clock.now, self.pager.digest)
         self.applied(alarm: self.state.withLock { $0.applied(index, digest: digest, now: now, idleLimit: idleLimit) })
         // The entry at the intent of an interrupted checkpoint is the first at which the digest can be compared.
         try self.checkDamage()
+        return nil
     }
 }

@@ -20,6 +20,8 @@ struct CommittedParts {
     var batch: Batch
     /// Whether this node has cut the batch, which then has the pages of all parts.
     var isOwn = false
+    /// The index of the newest part that was added to the batch.
+    var last = LogIndex.zero
 }
 
 /// Replicates large batches in several entries (rule 50).
@@ -30,23 +32,6 @@ extension Database {
         let size = self.parts.configuration.partPages
         let isSplit = batch.pageCount > size && self.parts.configuration.usesParts()
         return HeldPart(batch: batch, part: Part(count: isSplit ? (batch.pageCount + size - 1) / size : 1))
-    }
-
-    /// Throws an error unless this node and a majority have space for a large batch, both in the log and in the file.
-    /// If there were space only in the log, no checkpoint could ever free that again.
-    func checkSpace(for batch: Batch) throws(ProposalRejection) {
-        let configuration = self.parts.configuration
-        guard batch.pageCount > configuration.memoryPages else { return }
-        let size = batch.pageCount * Int(RP_PAGE_SIZE)
-        let needed = size + max(0, batch.commitSize - self.storedPages) * Int(RP_PAGE_SIZE)
-        if let free = configuration.freeSpace(String(self.path.dropLast(self.name.count))), free < needed {
-            configuration.lacksSpace()
-            throw .noSpace(
-                "the transaction needs \((needed + size) >> 20) MiB of disk space, but the leader has only "
-                    + "\((free + size) >> 20) MiB")
-        }
-        // The others have no spill file yet.
-        if let shortage = configuration.shortageOnOthers(needed + size) { throw .noSpace(shortage) }
     }
 
     /// Records that a part of this node's own batch is committed, but not the last one. This node may have lost its
@@ -100,43 +85,38 @@ extension Database {
         if self.state.withLock({ $0.parts.take() }) != nil { self.retryRemoval() }
     }
 
-    /// Keeps the pages of a part.
+    /// Keeps the pages of a part, and applies the batch if it is complete.
     ///
     /// The log or a snapshot can begin after the first part if the file already contains the batch. Applying the other
     /// parts again is harmless.
     ///
-    /// - Returns: The batch if it is complete.
-    func collect(_ pages: [rp_page_image], _ part: Part, at index: LogIndex) throws(EngineError) -> Batch? {
-        if pages.isEmpty { return nil }
+    /// - Returns: The reason why the part has to be passed again, or `nil` if it is done.
+    func collect(_ pages: [rp_page_image], _ part: Part, at index: LogIndex) throws(EngineError) -> Obstacle? {
         let parts = self.state.withLock { state in
             state.parts = state.parts ?? self.pager.beginBatch().map { CommittedParts(first: index, batch: $0) }
             return state.parts
         }
-        guard let parts else { throw self.cannotCollect(index, ResultCode(SQLITE_NOMEM)) }
-        if !parts.isOwn { try self.add(pages, to: parts.batch, at: index) }
-        return part.isLast ? parts.batch : nil
-    }
-
-    /// Copies pages into a batch. If the disk is full, uses memory up to its limit, and then waits.
-    private func add(_ pages: [rp_page_image], to batch: Batch, at index: LogIndex) throws(EngineError) {
-        var code = batch.add(pages, maySpill: true)
-        var hasWaited = false
-        if code.value == SQLITE_FULL { self.parts.configuration.lacksSpace() }
-        while code.value == SQLITE_FULL, !self.state.withLock({ $0.isClosing }) {
-            let maySpill = self.pager.statistics.memory >= self.parts.configuration.hardMemoryLimit
-            if maySpill {
-                let reason = "the disk has no space for the pages of a large transaction"
-                if !hasWaited { self.parts.events(.checkpointFailed(database: self.name, reason: reason)) }
-                hasWaited = true
-                self.settled.withLock { _ = self.settled.wait(atMost: .milliseconds(100)) }
-            }
-            code = batch.add(pages, maySpill: maySpill)
+        guard let parts else { return try self.obstacle(ResultCode(SQLITE_NOMEM), at: index) }
+        if !parts.isOwn, parts.last < index {
+            if let obstacle = try self.add(pages, to: parts.batch, at: index) { return obstacle }
+            self.state.withLock { $0.parts?.last = index }
         }
-        guard code.value == SQLITE_OK else { throw self.cannotCollect(index, code) }
-        if hasWaited { self.parts.events(.checkpointRecovered(database: self.name)) }
+        guard part.isLast else { return nil }
+        let code = self.pager.apply(parts.batch, at: index.rawValue)
+        return code.value == SQLITE_OK ? nil : try self.obstacle(code, at: index)
     }
 
-    private func cannotCollect(_ index: LogIndex, _ code: ResultCode) -> EngineError {
-        EngineError(code: UInt64(code.value), message: "entry \(index) cannot be kept for \(self.path): \(code.text)")
+    /// Copies pages into a batch. If the disk is full, uses memory up to its limit.
+    private func add(_ pages: [rp_page_image], to batch: Batch, at index: LogIndex) throws(EngineError) -> Obstacle? {
+        var code = batch.add(pages, maySpill: true)
+        if code.value == SQLITE_FULL {
+            self.parts.configuration.lacksSpace()
+            guard self.pager.statistics.memory < self.parts.configuration.hardMemoryLimit else {
+                let text = "the disk has no space for the pages of a large transaction on \(self.path)"
+                return Obstacle(error: EngineError(code: FailureCode.full, message: text), database: self)
+            }
+            code = batch.add(pages, maySpill: false)
+        }
+        return code.value == SQLITE_OK ? nil : try self.obstacle(code, at: index)
     }
 }

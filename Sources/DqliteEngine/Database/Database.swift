@@ -19,6 +19,8 @@ struct EngineParts: Sendable {
     let sessionMemory: SessionMemory
     let damaged: DamagedDatabases
     let receipts: ReceiptStore
+    let space: SpaceLedger
+    let unappliedBatch = UnappliedBatch()
     let writeSessions = Monitor(WriteSessions())
     let events: @Sendable (EngineEvent) -> Void
 }
@@ -67,6 +69,8 @@ final class Database: AlarmTarget {
         var inFlight = 0
         /// The next entry of a batch that was cut.
         var held: HeldPart?
+        /// A committed entry of this node for which the committed view had no space. It still counts as in flight.
+        var unapplied: (cut: Cut, index: LogIndex, error: EngineError)?
         var pace = BatchPace()
         /// The term of a batch of which some parts are proposed, but not the last one.
         var unfinishedTerm: Term?
@@ -119,6 +123,8 @@ final class Database: AlarmTarget {
     let pager: Pager
     let parts: EngineParts
     let state = Mutex(State())
+    /// Acquire this lock before that of the state.
+    let claim = Mutex(SpaceClaim())
     /// Held while an overlay begins or is discarded.
     let overlayLock = Mutex(())
     /// A copy of the generation in the state, for comparisons without the lock.
@@ -369,6 +375,7 @@ final class Database: AlarmTarget {
             }
         }
         self.dropAbandonedParts()
+        if lost != nil { self.releaseUnusedSpace() }
         self.lane.wake()
         return lost != nil
     }
@@ -408,6 +415,7 @@ final class Database: AlarmTarget {
     /// Discards the overlay, because this node is no longer the leader.
     func stepDown() {
         self.doomOverlay(.leadershipLost, endingTerm: self.state.withLock { $0.term })
+        if let cut = self.state.withLock({ $0.unapplied.take()?.cut }) { self.lose(cut, .leadershipLost) }
     }
 
     /// Whether the outcome of a write is not known yet, or a checkpoint is running or scheduled.

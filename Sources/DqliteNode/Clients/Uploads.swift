@@ -28,11 +28,14 @@ final class Uploads: Sendable {
         let first: Upload
         let path: String
         let descriptor: CInt
+        /// The disk space for the missing pieces and for the import.
+        let space: SpaceLedger.Reservation
         let interruption = PlainDatabase.Interruption()
         /// The requests that wait for the outcome of the import, besides that with the last piece.
         let waiters = Mutex<[Completion]>([])
 
-        init(_ first: Upload, path: String) throws(SnapshotError) {
+        init(_ first: Upload, path: String, space: SpaceLedger.Reservation) throws(SnapshotError) {
+            self.space = space
             (self.first, self.path, self.descriptor) = (first, path, try SnapshotFiles.create(path))
         }
 
@@ -116,6 +119,7 @@ final class Uploads: Sendable {
             self.end(file)
             throw .rejected(FailureCode.full, "\(error)")
         }
+        file.space.use(piece.content.count)
         guard end < piece.size else { return file }
         self.files.withLock { $0[piece.fileID]?.idleSince = .now }
         return nil
@@ -133,13 +137,12 @@ final class Uploads: Sendable {
         }
         mkdir(self.directory, 0o700)
         // The pages are in this file, in the transaction, in the log, and in a new database at the same time.
-        let needed = (piece.replaces ? 3 : 4) * Int(piece.size)
-        if let free = Engine.freeSpace(in: self.directory), free < needed {
+        let space: SpaceLedger.Reservation
+        do {
+            space = try engine.space.reserve((piece.replaces ? 3 : 4) * Int(piece.size))
+        } catch {
             engine.lacksSpace()
-            throw .rejected(
-                FailureCode.full,
-                "the import needs at least \(needed >> 20) MiB of disk space, but the leader has only \(free >> 20) MiB"
-            )
+            throw .rejected(FailureCode.full, error.text(for: "the import"))
         }
         var first = piece
         first.content = []
@@ -149,7 +152,7 @@ final class Uploads: Sendable {
             }
             do throws(SnapshotError) {
                 let path = "\(self.directory)/\(UInt64.random(in: 0...UInt64.max))"
-                files[piece.fileID] = (try File(first, path: path), 0, .now)
+                files[piece.fileID] = (try File(first, path: path, space: space), 0, .now)
             } catch {
                 throw .rejected(FailureCode.cannotOpen, error.message)
             }
@@ -187,6 +190,8 @@ final class Uploads: Sendable {
                 throw .rejected(error.code, "cannot import the file: \(error.message)")
             }
             guard let engine = self.engines.engine else { throw .isReceiving }
+            // The transaction reserves its own space.
+            file.space.use(.max)
             engine.importDatabase(name, from: path, replacing: file.first.replaces, interruption: file.interruption) {
                 result in
                 outcome.withLock { $0 = result }

@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// The pages of entries that this node has proposed are already in memory, so the thread that learns of the commit also
 /// applies them. Entries from other nodes must be copied and may block on disk I/O, so the applier has a thread for
-/// them.
+/// them. An entry that cannot be applied stays first in the queue, and that thread tries it again (rule 51).
 package final class Applier: Sendable {
     package enum Item: Sendable {
         /// An entry that this node has proposed.
@@ -43,6 +43,10 @@ package final class Applier: Sendable {
         var isDraining = false
         var isStopped = false
         var engine: Engine?
+        /// Why the first item waits, or `nil` if it does not.
+        var obstacle: Obstacle?
+        /// The index up to which redo must continue before clients may use the engine.
+        var redoEnd = LogIndex.zero
 
         /// Whether an item can be processed now.
         var hasWork: Bool { !self.items.isEmpty && !self.isDraining && !self.isStopped && self.engine != nil }
@@ -55,7 +59,7 @@ package final class Applier: Sendable {
     private let servingTerm = Atomic<UInt64>(0)
     /// Called when the node starts or stops serving clients.
     private let servingChanged: @Sendable (Bool) -> Void
-    /// Called with the reason if an entry cannot be applied. The node must stop.
+    /// Called with the reason if the state of the engine is invalid. The node must stop.
     private let failed: @Sendable (String) -> Void
     /// Called with the index of each applied entry.
     private let progressed: @Sendable (LogIndex) -> Void
@@ -78,6 +82,15 @@ package final class Applier: Sendable {
     /// entries of earlier terms.
     package var term: UInt64 { self.servingTerm.load(ordering: .acquiring) }
 
+    /// The reason why the next entry waits, or `nil` if it does not.
+    package var obstacle: String? { self.state.withLock { $0.obstacle?.reason } }
+
+    /// Expects the entries after `index` again, because redo has met an obstacle there. Call this before adding items.
+    package func continueRedo(after index: LogIndex) {
+        let end = LogIndex(self.appliedIndex.exchange(index.rawValue, ordering: .releasing))
+        self.state.withLock { $0.redoEnd = end }
+    }
+
     func start(_ engine: Engine) throws(DqliteNodeError) {
         self.state.withLock { $0.engine = engine }
         guard startThread({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
@@ -93,6 +106,7 @@ package final class Applier: Sendable {
             while self.state.withLock({ $0.isDraining }) { _ = self.condition.wait(atMost: .milliseconds(1)) }
         }
         let items = self.state.withLock { state in
+            state.obstacle = nil
             defer { state.items.removeAll() }
             return state.items
         }
@@ -135,6 +149,7 @@ package final class Applier: Sendable {
     private func run() {
         while true {
             self.drain(mayWait: true)
+            self.state.withLock { $0.obstacle }?.wait()
             let isStopped = self.condition.withLock {
                 while true {
                     let (hasWork, isStopped) = self.state.withLock { ($0.hasWork, $0.isStopped) }
@@ -154,7 +169,8 @@ package final class Applier: Sendable {
     /// Processes the next item on the caller's thread.
     ///
     /// - Parameter mayWait: Whether to process an item that may block on disk I/O.
-    /// - Returns: `false` if no item was processed, for example because the next one may block.
+    /// - Returns: `false` if no item was processed, for example because the next one may block, or has met an
+    ///   ``obstacle``.
     package func performNext(mayWait: Bool) -> Bool {
         let next = self.state.withLock { state -> (Item, Engine)? in
             guard state.hasWork, let engine = state.engine, mayWait || !(state.items.first?.mayWait ?? true) else {
@@ -164,27 +180,38 @@ package final class Applier: Sendable {
             return (state.items.removeFirst(), engine)
         }
         guard let (item, engine) = next else { return false }
-        self.perform(item, engine)
+        let obstacle = self.perform(item, engine)
+        if obstacle != nil {
+            self.state.withLock { $0.items.prepend(item) }
+            self.stepDownEarly(engine)
+        }
         let wakes = self.state.withLock { state in
-            state.isDraining = false
+            (state.isDraining, state.obstacle) = (false, obstacle)
             return !mayWait && state.items.first?.mayWait ?? false
         }
         if wakes { self.condition.withLock { self.condition.signal() } }
-        return true
+        return obstacle == nil
     }
 
-    private func perform(_ item: Item, _ engine: Engine) {
+    /// - Returns: The reason why the item has to be processed again, or `nil` if it is done.
+    private func perform(_ item: Item, _ engine: Engine) -> Obstacle? {
         if let entry = item.entry { self.newest.raise(to: entry.index) }
         switch item {
         case .own(let entry, let completion):
             completion(.success(entry.index))
-            self.advance(to: entry.index)
+            if engine.takeUnappliedBatch() {
+                self.state.withLock { $0.items.prepend(.foreign(entry)) }
+            } else {
+                self.advance(to: entry.index)
+            }
         case .foreign(let entry):
             do throws(EngineError) {
-                try engine.apply(entry)
+                if let obstacle = try engine.attempt(entry) { return obstacle }
                 // The database files of an installed snapshot are consistent only after the entries up to the recovery
                 // target were applied.
-                if entry.index >= engine.recoveryTarget { try engine.finishRecoveryOnce() }
+                if entry.index >= max(engine.recoveryTarget, self.state.withLock { $0.redoEnd }) {
+                    try engine.finishRecoveryOnce()
+                }
                 self.advance(to: entry.index)
             } catch {
                 // Later entries depend on this one, so apply nothing more.
@@ -199,6 +226,25 @@ package final class Applier: Sendable {
             self.servingChanged(true)
         case .stepDown(let completions): self.stepDown(engine, completions)
         }
+        return nil
+    }
+
+    /// Ends a leadership whose end is queued behind an entry that waits, so that its clients go to the new leader. The
+    /// entries of that term are applied later, like those of another leader.
+    private func stepDownEarly(_ engine: Engine) {
+        let completions = self.state.withLock { state -> [RaftCore.Committed]? in
+            guard let end = state.items.lastIndex(where: { $0.entry == nil }) else { return nil }
+            var (items, completions) = (CircularBuffer<Item>(), [RaftCore.Committed]())
+            for item in state.items[...end] {
+                if case .own(_, let completion) = item { completions.append(completion) }
+                if case .stepDown(let more) = item { completions += more }
+                if let entry = item.entry { items.append(.foreign(entry)) }
+            }
+            items.append(contentsOf: state.items[end...].dropFirst())
+            state.items = items
+            return completions
+        }
+        if let completions { self.stepDown(engine, completions) }
     }
 
     private func stepDown(_ engine: Engine?, _ completions: [RaftCore.Committed]) {

@@ -22,8 +22,8 @@ extension RaftCore {
     private mutating func transferBecauseFull(now: MonotonicInstant) {
         if let last = self.lastTransferBecauseFull, now - last < .seconds(5) { return }
         self.lastTransferBecauseFull = now
-        guard self.raft.peers.contains(where: { $0.isRecentlyActive }) else { return }
-        try? self.raft.transferLeadership(to: nil)
+        guard let successor = self.raft.successor(withSpace: self.settings.fullSpace) else { return }
+        try? self.raft.transferLeadership(to: successor)
     }
 
     mutating func read(_ completion: @escaping @Sendable (LogIndex?) -> Void) {

@@ -25,11 +25,18 @@ package struct RaftCore: Sendable {
         /// The number of latest entries that every member keeps in its log, because it could become the leader, and a
         /// new leader does not know yet which entries other members need.
         package var trailingEntries: UInt64 = 4096
+        /// The space in the logs that only commands that free disk space may use, in bytes.
+        package var deletionReserve = 0
+        /// The space for database files below which a node removes old entries, and a leader looks for a successor.
+        package var lowSpace = 32 << 20
 
         package init(raft: RaftSettings, commitTimeout: Duration) {
             self.raft = raft
             self.commitTimeout = commitTimeout
         }
+
+        /// The space below which a node reports that its log or its database files cannot grow.
+        var fullSpace: Int { self.lowSpace / 16 }
 
         /// The minimum election timeout.
         var electionTimeout: Duration { self.raft.tickInterval * self.raft.electionTicks }
@@ -108,6 +115,8 @@ package struct RaftCore: Sendable {
         package var notices: [Notice] = []
         /// Whether a tick has passed.
         package var hasTicked = false
+        /// After a tick, the number of bytes by which files can grow on enough other voters, or `nil` if unknown.
+        package var spaceOnOthers: Int?
     }
 
     /// An event for the node's operator.
@@ -121,6 +130,9 @@ package struct RaftCore: Sendable {
         /// The log cannot grow, usually because the disk is full. The text says why.
         case logCannotGrow(String)
         case logCanGrow
+        /// The node does not apply its committed entries. The text says why.
+        case cannotApply(String)
+        case appliesAgain
         /// The leader transfers its leadership, because its log makes no progress.
         case logStalled
         /// Writers slow down, because a member that is catching up needs more than the log's maximum size.
@@ -156,6 +168,8 @@ package struct RaftCore: Sendable {
     /// The term in which this node is the leader, or `nil` if it is not.
     package private(set) var leadingTerm: Term?
     package private(set) var hasFailed = false
+    /// The reason why the next committed entry waits, or `nil`. Set it before ``advance(to:)``.
+    package var obstacle: String?
 
     private var proposals = CircularBuffer<Proposal>()
     private var stall = StallWatch()
@@ -199,7 +213,7 @@ package struct RaftCore: Sendable {
     var mayTruncate = false
     /// Whether the log has had no disk space since it was last truncated.
     var isDiskFull = false
-    private(set) var shortage = SpaceShortage()
+    var shortages = Shortages()
     /// The start indexes of the snapshots that are being sent.
     var streams: [UInt64: LogIndex] = [:]
     /// The holders that the last truncation has dropped.
@@ -320,7 +334,7 @@ package struct RaftCore: Sendable {
     package mutating func finishedStep(_ result: Result<Void, LogError>) {
         switch result {
         case .success:
-            if self.shortage.exists, self.shortage.accepted(self.storage.nextStep?.size ?? 0) {
+            if self.shortages.log.exists, self.shortages.log.accepted(self.storage.nextStep?.size ?? 0) {
                 self.actions.notices.append(.logCanGrow)
             }
             self.storage.accepted()
@@ -338,7 +352,7 @@ package struct RaftCore: Sendable {
 
     /// Records that the log has rejected `size` bytes. If the disk is full, also removes old entries.
     mutating func cannotGrow(by size: Int, because error: LogError) {
-        if self.shortage.rejected(size) { self.actions.notices.append(.logCannotGrow(error.description)) }
+        if self.shortages.log.rejected(size) { self.actions.notices.append(.logCannotGrow(error.description)) }
         if case .noSpace = error { self.truncateBecauseFull() }
     }
 
@@ -470,6 +484,7 @@ package struct RaftCore: Sendable {
             if isOver { self.failTransfer() }
         }
         self.tickRepair(now: now)
+        self.tickCapacity(now: now)
     }
 
     private mutating func searchLeader(now: MonotonicInstant) {
@@ -511,13 +526,14 @@ package struct RaftCore: Sendable {
         if self.hasFailed { throw .failed("the log has failed") }
         guard self.raft.role == .leader, self.raft.term == term else { throw .notLeader }
         if self.storage.isStalled { throw .queueFull }
-        return self.preparedSize + command.count + 16
+        return self.preparedSize + self.space(for: command)
     }
 
     /// Proposes a command. The log must have space for it: see ``sizeToPrepare(for:term:)``.
     package mutating func propose(
         _ command: [UInt8], term: Term, now: MonotonicInstant, completion: @escaping Committed
     ) throws(ProposalRejection) {
+        try self.admit(command, now: now)
         guard self.throttle.admits(command.count, now: now) else { throw .queueFull }
         self.stall.lastWaitForSpace = nil
         do throws(RaftError) {

@@ -44,6 +44,9 @@ final class RaftDriver: Replicator {
     /// The time at which the driver's thread wakes up, in nanoseconds of the monotonic clock. While the thread is
     /// awake, this is `Int64.min`.
     private let wakeTime = Atomic<Int64>(.min)
+    private let ticks = Atomic<UInt64>(0)
+    /// The number of ticks after which a log that could not allocate space tries again.
+    private static let ticksPerAllocation: UInt64 = 4
     private let engines: EngineSlot
     let freshness: Freshness
     /// Whether the node serves no clients, because its databases have never been compared with other copies (rule 45).
@@ -79,6 +82,9 @@ final class RaftDriver: Replicator {
             if index.rawValue % 64 == 0 { inbox.append(.applied(index)) }
             freshness.applied(through: index)
         }
+        var settings = settings
+        settings.deletionReserve = log.deletionReserve
+        log.limitAllocations { [weak engines] in engines?.engine?.space.allowsLog($0) ?? true }
         self.core = Mutex(RaftCore(raft: raft, settings: settings, now: now))
         self.published = Mutex(ClusterView())
     }
@@ -86,6 +92,11 @@ final class RaftDriver: Replicator {
     func start(_ engine: Engine) throws(DqliteNodeError) {
         // Damage that a reader finds fails no write, so an idle node would not notice it otherwise.
         self.log.whenDamaged { [weak self] in self?.inbox.append(.failed($0.description)) }
+        let redone = max(engine.appliedIndex, self.log.firstIndex.previous)
+        if redone < self.applier.applied {
+            self.applier.continueRedo(after: redone)
+            self.core.withLock { $0.continueRedo(after: redone) }
+        }
         try self.applier.start(engine)
         // Do this first. Otherwise, the thread could take the first view, and publish it after this method returns.
         self.work { _, _ in }
@@ -142,6 +153,7 @@ final class RaftDriver: Replicator {
             self.wakeTime.store(.min, ordering: .relaxed)
             self.work { core, now in
                 for event in events { core.handle(event, now: now) }
+                core.obstacle = self.applier.obstacle
                 core.advance(to: now)
                 // Continue writes that would have blocked the thread that caused them.
                 self.write(&core, mayWait: true)
@@ -175,6 +187,7 @@ final class RaftDriver: Replicator {
     /// - Parameter mayWait: Whether writes may block on disk I/O. Otherwise, some may be left to the driver's thread.
     private func performWork(_ core: inout RaftCore, now: MonotonicInstant, mayWait: Bool) {
         core.handle(.applied(self.applier.applied), now: now)
+        core.note(self.log.space, forFiles: self.engines.engine?.space.available)
         while let work = core.nextWork(now: now) {
             // Do this before sending the messages, because some of them let another node become the leader.
             self.lease.publish(core)
@@ -225,7 +238,12 @@ final class RaftDriver: Replicator {
         for notice in actions.notices { self.logger.log(notice, self.transport) }
         if let failure = actions.failure { self.delegate.failed(failure) }
         if actions.mayReplaceData { self.delegate.mayReplaceData() }
-        if actions.hasTicked { self.freshness.tick(applied: self.applier.applied, leader: self.leaderToAsk) }
+        guard actions.hasTicked else { return }
+        self.freshness.tick(applied: self.applier.applied, leader: self.leaderToAsk)
+        self.engines.engine?.space.update(logClaim: self.log.space.claim, onOthers: actions.spaceOnOthers)
+        if self.ticks.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.ticksPerAllocation) {
+            self.log.retryAllocation()
+        }
     }
 
     /// Lets the engine finish its transactions, on another thread.
@@ -421,6 +439,11 @@ extension Logger {
         case .logCannotGrow(let reason):
             self.error("The log cannot grow, so this node stores no new writes", metadata: ["error": "\(reason)"])
         case .logCanGrow: self.notice("The log can grow again, and this node stores new writes")
+        case .cannotApply(let reason):
+            self.error(
+                "This node cannot apply a committed entry; it keeps trying, and leaves the leadership to other voters",
+                metadata: ["error": "\(reason)"])
+        case .appliesAgain: self.notice("This node applies committed entries again")
         case .logStalled: self.error("Transferring the leadership, because the disk of this node makes no progress")
         case .writesSlowed:
             self.warning("Log size limit reached; slowing down writes until a lagging member has caught up")

@@ -30,7 +30,7 @@ package struct RaftStorage: Sendable {
     /// The last term and vote that were saved, until Raft has learned of it.
     package var saved: HardState?
     /// Whether a snapshot is about to replace the log. While this is `true`, there is no next step.
-    private var isSuspended = false
+    private(set) var isSuspended = false
     /// The maximum size of the entries in one step, in bytes.
     private let maximumBatchSize: Int
 

@@ -167,10 +167,10 @@ final class Member: Sendable {
             self?.found(Damage(problem: problem))
         }
         do {
-            try engine.redo(self.log, through: applied)
+            let isRedone = try engine.redo(self.log, through: applied)
             // After a snapshot, the log may still lack entries that the database files contain partially. In that case,
             // the applier finishes the recovery.
-            if engine.recoveryTarget <= applied { try engine.finishRecovery() }
+            if isRedone, engine.recoveryTarget <= applied { try engine.finishRecovery() }
         } catch {
             engine.close()
             throw error

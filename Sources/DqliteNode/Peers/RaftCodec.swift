@@ -266,13 +266,39 @@ extension RoundMark {
     private static let restored: UInt64 = 2
     private static let readsFlags: UInt64 = 4
     private static let allowsRepair: UInt64 = 8
+    private static let cannotApply: UInt64 = 16
+    private static let logIsFull: UInt64 = 32
+    /// The positions of two sizes in the flags. Each has 24 bits: one more than the size in KiB, or zero if unknown.
+    private static let shifts: (log: UInt64, files: UInt64) = (16, 40)
+    private static let sizeMask: UInt64 = 0xff_ffff
     private static let sightingSize = 32
+
+    private var capacity: Capacity {
+        get {
+            func size(at shift: UInt64) -> Int? {
+                let bits = (self.flags >> shift) & Self.sizeMask
+                return bits == 0 ? nil : Int(bits - 1) << 10
+            }
+            var capacity = Capacity()
+            capacity.cannotApply = self.flags & Self.cannotApply != 0
+            capacity.logIsFull = self.flags & Self.logIsFull != 0
+            (capacity.log, capacity.files) = (size(at: Self.shifts.log), size(at: Self.shifts.files))
+            return capacity
+        }
+        set {
+            func bits(_ size: Int?) -> UInt64 { size.map { min(UInt64(clamping: $0 >> 10) + 1, Self.sizeMask) } ?? 0 }
+            if newValue.cannotApply { self.flags |= Self.cannotApply }
+            if newValue.logIsFull { self.flags |= Self.logIsFull }
+            self.flags |= bits(newValue.log) << Self.shifts.log | bits(newValue.files) << Self.shifts.files
+        }
+    }
 
     fileprivate var report: DataReport {
         get {
             var report = DataReport()
             report.isDamaged = self.flags & Self.damaged != 0
             report.isRestored = self.flags & Self.restored != 0
+            report.capacity = self.capacity
             if self.flags & Self.readsFlags != 0 {
                 report.repair = self.flags & Self.allowsRepair != 0 ? .proceed : .wait
             }
@@ -293,6 +319,7 @@ extension RoundMark {
             self.flags = (newValue.isDamaged ? Self.damaged : 0) | (newValue.isRestored ? Self.restored : 0)
             if newValue.repair != .unsupported { self.flags |= Self.readsFlags }
             if newValue.repair == .proceed { self.flags |= Self.allowsRepair }
+            self.capacity = newValue.capacity
             var bytes: [UInt8] = []
             bytes.reserveCapacity(newValue.sightings.count * Self.sightingSize)
             func append(_ word: UInt64) { withUnsafeBytes(of: word.littleEndian) { bytes.append(contentsOf: $0) } }

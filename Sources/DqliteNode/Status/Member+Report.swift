@@ -5,14 +5,6 @@ import DqliteRaft
 import NIOCore
 import Synchronization
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
-
 /// The one status of a node, from which its metrics, its warnings, and `dqlite status` come.
 extension Member {
     /// Returns the report without the parts that need the disk or the engine.
@@ -39,10 +31,11 @@ extension Member {
         return try await DqliteNode.blocking {
             var report = partial
             if report.problem.isEmpty, self.directory.isRepairing { report.problem = "it is replacing damaged files" }
-            var disk = statvfs()
-            if statvfs(self.directory.path, &disk) == 0 {
-                report.diskFree = UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
-                report.diskSize = UInt64(disk.f_blocks) * UInt64(disk.f_frsize)
+            if report.problem.isEmpty, let name = self.engines.engine?.failingCheckpoint {
+                report.problem = "it cannot write a checkpoint of the database \(name.debugDescription)"
+            }
+            if let disk = DiskSpace(at: self.directory.path) {
+                (report.diskFree, report.diskSize) = (UInt64(disk.free), UInt64(disk.size))
             }
             report.logSize = UInt64(self.log.status.size)
             report.databases = ((try? self.engines.engine?.databaseNames()) ?? []).map { name in

@@ -31,7 +31,8 @@ extension Member {
     static func shortage(of size: Int, in reports: [NodeReport], dispensable: Int, segmentSize: Int) -> String? {
         let short = reports.compactMap { report -> String? in
             // A node with a full disk removes its old segments.
-            let free = Int(clamping: report.diskFree) + max(0, Int(clamping: report.logSize) - 2 * segmentSize)
+            let removable = max(0, Int(clamping: report.logSize) - 2 * segmentSize)
+            let free = min(Int(clamping: report.diskFree), .max - removable) + removable
             return report.diskSize > 0 && free < size ? "\(report.address) has only \(free >> 20) MiB" : nil
         }
         guard short.count > max(0, dispensable) else { return nil }

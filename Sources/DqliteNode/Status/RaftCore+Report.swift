@@ -13,7 +13,9 @@ extension RaftCore {
         report.leaderID = hasContact ? self.raft.leader?.rawValue ?? 0 : 0
         report.commitIndex = self.raft.commitIndex.rawValue
         if self.raft.isRestored { report.problem = "its data directory is an old copy" }
-        if self.shortage.exists { report.problem = "its log cannot grow; the disk may be full" }
+        if self.filesAreFull { report.problem = "its databases cannot grow; the disk is full" }
+        if self.shortages.log.exists { report.problem = "its log cannot grow; the disk may be full" }
+        if let problem = self.shortages.apply.problem { report.problem = "it cannot apply entries: \(problem)" }
         let peers = self.raft.peers
         report.members = self.raft.configuration.servers.map { server in
             var member = MemberReport(

@@ -32,7 +32,11 @@ final class CoreOfVoter {
     var received: LogIndex?
     /// The other voters that store entries.
     var storing: Set<NodeID> = [NodeID(2), NodeID(3)]
+    /// The capacities that the other voters report.
+    var capacities: [NodeID: Capacity] = [:]
     var hasSpace = true
+    /// Whether the engine applies committed entries.
+    var applies = true
     /// Whether accepted entries become durable.
     var syncs = true
     /// The messages that the node has sent, except for entries and heartbeats.
@@ -86,11 +90,13 @@ final class CoreOfVoter {
     private func work() -> Bool {
         let work = self.core.nextWork(now: self.now)
         self.retention = work?.retention ?? self.retention
+        if self.applies { self.handle(.applied(self.core.raft.commitIndex)) }
         self.sent += (work?.messages ?? []).map(\.message).filter {
             if case .appendEntries = $0 { false } else { true }
         }
         for envelope in work?.messages ?? [] where self.responding.contains(envelope.to) {
-            guard let response = self.response(to: envelope) else { continue }
+            guard var response = self.response(to: envelope) else { continue }
+            response.report.capacity = self.capacities[envelope.to] ?? Capacity()
             self.core.handle(.message(response, from: envelope.to), now: self.now)
         }
         guard let step = self.core.storage.nextStep else { return work != nil }

@@ -112,6 +112,49 @@ import Testing
         }
     }
 
+    @Test func logLeavesSpaceToFilesAndAllocatesAgainWithoutWrites() async throws {
+        try await onOwnThread {
+            Result {
+                let path = FileManager.default.temporaryDirectory.appending(path: "driver-\(UUID())").path
+                defer { try? FileManager.default.removeItem(atPath: path) }
+                var configuration = LogConfiguration()
+                configuration.segmentSize = 256 << 10
+                let log = try Log(directory: path, configuration: configuration)
+                defer { log.close() }
+                log.limitAllocations { _ in false }
+                try log.save(HardState(term: Term(1)))
+                let data = [UInt8](repeating: 0, count: 200 << 10)
+                try log.appendAndWait([Entry(index: LogIndex(1), term: Term(1), data: data)])
+                // An eighth of the segment is reserved for checkpoint records.
+                #expect(log.space.failure != nil && (23 << 10..<24 << 10).contains(log.space.room))
+                log.limitAllocations { _ in true }
+                log.retryAllocation()
+                let end = ContinuousClock.now + .seconds(20)
+                while log.space.failure != nil, .now < end { sched_yield() }
+                #expect(log.space.failure == nil && log.space.room > 220 << 10)
+            }
+        }.get()
+    }
+
+    @Test func leadershipEndsAlthoughAnEntryWaits() throws {
+        let leader = try Leader()
+        defer { leader.stop() }
+        let path = FileManager.default.temporaryDirectory.appending(path: "applier-\(UUID())").path
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        let engine = try Engine(configuration: EngineConfiguration(directory: path), replicator: leader.driver)
+        let applier = Applier(
+            applied: .zero, servingChanged: { _ in }, failed: { Issue.record("\($0)") }, progressed: { _ in })
+        applier.use(engine, applied: .zero)
+        let outcomes = Monitor<[Result<LogIndex, ReplicationFailure>]>([])
+        let record: RaftCore.Committed = { outcome in outcomes.withLock { $0.append(outcome) } }
+        applier.append(.foreign(Entry(index: LogIndex(1), term: Term(1), data: [1, 99])))
+        applier.append(.own(Entry(index: LogIndex(2), term: Term(1), data: []), record))
+        #expect(!applier.performNext(mayWait: true) && applier.obstacle != nil && outcomes.withLock { $0.isEmpty })
+        applier.append(.stepDown([record]))
+        #expect(!applier.performNext(mayWait: true) && applier.hasWork && applier.applied == .zero)
+        #expect(outcomes.withLock { $0 } == [.failure(.leadershipLost), .failure(.leadershipLost)])
+    }
+
     @Test func heartbeatsContinueWhileProposalWaitsForDisk() async throws {
         let leader = try Leader()
         defer { leader.stop() }

@@ -114,6 +114,20 @@ import Testing
         #expect(mark.report == message.report)
     }
 
+    @Test("a follower's capacity is in bits of the flags that older nodes ignore")
+    func capacity() throws {
+        var message = Message.appendEntriesResult(AppendEntriesResult(term: Term(2), lastLogIndex: .zero))
+        (message.report.capacity.cannotApply, message.report.capacity.logIsFull) = (true, true)
+        (message.report.capacity.log, message.report.capacity.files) = (3000, .max)
+        let frame = try #require(RaftCodec.frames(of: message, allocator: ByteBufferAllocator()).first)
+        #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_0030)
+        guard case .round(let mark) = try RaftCodec.message(frame) else {
+            throw SnapshotError(.malformed, "the report is missing")
+        }
+        (message.report.capacity.log, message.report.capacity.files) = (2048, (16 << 30) - 2048)
+        #expect(mark.report == message.report)
+    }
+
     @Test("only SnapshotBegin starts a snapshot; C dqlite's InstallSnapshot is rejected")
     func snapshots() throws {
         let begin = ByteBuffer(integer: UInt64(64), endianness: .little)

@@ -1,0 +1,81 @@
+/// Members that lack disk space, or cannot apply entries (rules 21 and 51).
+///
+/// An entry that no majority can store blocks all later ones, including the first entry of every new leader. The leader
+/// therefore proposes only what fits into the space that the logs of a majority have already allocated.
+extension Raft {
+    /// Whether the logs of a majority have space for a command.
+    package enum Admission: Equatable, Sendable {
+        case now
+        /// A majority may have space once it has stored the earlier entries.
+        case later(full: [NodeID])
+        case never(full: [NodeID])
+    }
+
+    /// The space that an entry may need in the log besides its data, in bytes.
+    private static let entryOverhead = 128
+
+    /// Returns whether this leader may propose a command that needs `size` bytes.
+    package func admission(of size: Int) -> Admission {
+        guard let leadership = self.leadership else { return .now }
+        let size = size + Self.entryOverhead
+        let needed = size + leadership.uncommittedSize + leadership.uncommittedCount * Self.entryOverhead
+        guard leadership.peers.contains(where: { $0.capacity.log ?? .max < needed }) else { return .now }
+        let voters = self.configuration.voters
+        var (ready, hopeful, full) = (voters.contains(self.id) ? 1 : 0, 0, [NodeID]())
+        for peer in self.respondingVoters {
+            let (room, isFull) = (peer.capacity.log ?? .max, peer.capacity.logIsFull)
+            // A log allocates the space for an unusually large entry only when that arrives.
+            let fits = room >= needed || (!isFull && leadership.uncommittedSize == 0)
+            if isFull, room < size {
+                full.append(peer.id)
+            } else if fits, peer.match >= self.commitIndex {
+                ready += 1
+            } else {
+                hopeful += 1
+            }
+        }
+        if Quorum.isMajority(ready, of: voters.count) { return .now }
+        if Quorum.isMajority(ready + hopeful, of: voters.count) { return .later(full: full) }
+        return full.isEmpty ? .now : .never(full: full)
+    }
+
+    /// The number of bytes by which the files can grow on the other voters of some majority, or `nil` if it is not
+    /// known.
+    package var spaceOnOthers: Int? {
+        let sizes = self.respondingVoters.map { $0.capacity.files ?? .max }.sorted(by: >)
+        let count = self.configuration.voters.count / 2
+        return count > 0 && sizes.count >= count && sizes[count - 1] < .max ? sizes[count - 1] : nil
+    }
+
+    /// Returns a voter that could take over from this leader now, or `nil` if there is none.
+    ///
+    /// - Parameter space: If set, its log must be able to grow, and its files must be able to grow by this many bytes.
+    package func successor(withSpace space: Int? = nil) -> NodeID? {
+        self.respondingVoters.filter { peer in
+            peer.mayLead && peer.state == .replicate && !self.needsDisk(peer)
+                && (space.map { !peer.capacity.logIsFull && peer.capacity.files ?? .max >= $0 } ?? true)
+        }.max { $0.match < $1.match }?.id
+    }
+
+    /// The other voters that respond. Each check of the quorum resets `recentlyActive`, so that alone is not enough.
+    private var respondingVoters: [Progress] {
+        self.leadership?.peers.filter { peer in
+            let silence = peer.acknowledgedRoundStart.map { self.now - $0 }
+            return self.configuration.isVoter(peer.id)
+                && (peer.recentlyActive || silence.map { $0 < self.settings.electionTimeout } == true)
+        } ?? []
+    }
+
+    /// Adds this node's capacity to its responses to the leader.
+    mutating func addCapacity() {
+        for position in self.outbox.indices {
+            guard case .appendEntriesResult(var result) = self.outbox[position].message else { continue }
+            result.report.capacity = self.capacity
+            self.outbox[position].message = .appendEntriesResult(result)
+        }
+    }
+
+    /// Delivers the committed entries after `index` again, because the state machine could not apply all of them when
+    /// the node started. Call this before the first ``ready()``.
+    package mutating func redeliver(after index: LogIndex) { self.applying.reset(to: min(index, self.commitIndex)) }
+}
