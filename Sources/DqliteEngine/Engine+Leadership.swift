@@ -11,7 +11,7 @@ extension Engine {
         self.parts.writeSessions.withLock { $0 = WriteSessions(term: term) }
         let databases = self.state.withLock { state in
             state.term = term
-            return state.databases.values.map(\.database)
+            return state.databasesByName
         }
         for database in databases {
             database.discardParts()
@@ -25,7 +25,7 @@ extension Engine {
         self.parts.writeSessions.withLock { $0 = WriteSessions() }
         let databases = self.state.withLock { state in
             state.term = nil
-            return state.databases.values.map(\.database)
+            return state.databasesByName
         }
         for database in databases { database.stepDown() }
     }
@@ -68,8 +68,13 @@ extension Engine {
     /// Whether all admitted transactions are committed and applied, and no checkpoint is running.
     package var isIdle: Bool { self.openDatabases.allSatisfy(\.isIdle) }
 
-    var openDatabases: [Database] { self.state.withLock { $0.databases.values.map(\.database) } }
+    var openDatabases: [Database] { self.state.withLock { $0.databasesByName } }
 
     /// Admits transactions again.
     public func resumeWrites() { for database in self.openDatabases { database.resumeWrites() } }
+}
+
+extension Engine.State {
+    /// The open databases in a fixed order, so that a seed of the simulator always produces the same run.
+    fileprivate var databasesByName: [Database] { self.databases.sorted { $0.key < $1.key }.map(\.value.database) }
 }

@@ -162,6 +162,8 @@ public struct EngineConfiguration: Sendable {
     /// Whether the file system ignores the case and the Unicode form of names, for tests. If `nil`, the engine finds
     /// out.
     package var foldsNames: Bool?
+    /// Returns a random schema version for a deleted database (rule 18). Simulations derive it from their seed.
+    package var newSchemaVersion: @Sendable () -> Int32 = { .random(in: 1...Int32.max) }
     #if PlantedDefects
         package var defects: EngineDefects = []
     #endif

@@ -68,6 +68,9 @@ package struct SteppedLog: Sendable {
         try self.accept(Record(.checkpoint(database: database, progress)), ticket)
     }
 
+    /// See ``Log/deletedDatabase(_:)``.
+    package mutating func deletedDatabase(_ name: String) { self.machine.deletedDatabase(name) }
+
     /// Saves the newest cluster configuration from before the first entry.
     package mutating func save(_ configuration: StoredConfiguration, ticket: UInt64) throws(LogError) -> Bool {
         try self.accept(Record(.configuration(configuration)), ticket)

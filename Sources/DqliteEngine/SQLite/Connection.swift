@@ -250,7 +250,7 @@ final class Connection {
 
     /// Deletes all content of the database in two transactions. Call this only in the lane, with the write lock, so
     /// that both transactions are in the same batch and other nodes apply them atomically.
-    func deleteContent() throws(EngineError) {
+    func deleteContent(schemaVersion: Int32) throws(EngineError) {
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_RESET_DATABASE, 1)
         defer { _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_RESET_DATABASE, 0) }
         try self.execute("VACUUM")
@@ -259,7 +259,7 @@ final class Connection {
         // a random one.
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_DEFENSIVE, 0)
         defer { _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_DEFENSIVE, 1) }
-        try self.execute("PRAGMA schema_version = \(Int32.random(in: 1...Int32.max))")
+        try self.execute("PRAGMA schema_version = \(schemaVersion)")
     }
 
     // MARK: Memory

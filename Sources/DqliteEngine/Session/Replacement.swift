@@ -13,7 +13,7 @@ extension StatementRunner {
     /// Replaces the content of the database. Call this only in the lane, with the write lock.
     func replaceContent(of connection: Connection, with replacement: Replacement) throws(EngineError) {
         guard case .file(let path, let replacesContent, let interruption) = replacement else {
-            return try connection.deleteContent()
+            return try connection.deleteContent(schemaVersion: self.database.parts.configuration.newSchemaVersion())
         }
         // Only an empty database has a single page.
         if !replacesContent, try self.pageCount(of: connection) > 1 { throw .exists(self.database.name) }

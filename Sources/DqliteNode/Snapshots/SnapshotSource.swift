@@ -1,4 +1,4 @@
-import DqliteEngine
+package import DqliteEngine
 package import DqliteRaft
 package import NIOCore
 import Synchronization
@@ -24,15 +24,15 @@ package enum SnapshotPiece: Hashable, Sendable {
 }
 
 /// Returns the database files of an engine in pieces.
-final class EngineSnapshotSource: SnapshotSource {
+package final class EngineSnapshotSource: SnapshotSource {
     private let copy: EngineCopy
     private let isInFile = Mutex(false)
 
-    init(_ copy: EngineCopy) { self.copy = copy }
+    package init(_ copy: EngineCopy) { self.copy = copy }
 
-    var size: Int { self.copy.size }
+    package var size: Int { self.copy.size }
 
-    func next(maximumSize: Int) throws(SnapshotError) -> SnapshotPiece {
+    package func next(maximumSize: Int) throws(SnapshotError) -> SnapshotPiece {
         do throws(EngineError) {
             return try self.isInFile.withLock { isInFile throws(EngineError) in
                 guard isInFile else {
