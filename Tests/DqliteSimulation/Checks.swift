@@ -31,8 +31,8 @@ struct Checks {
     private var committed: [(entry: Entry, term: Term)] = []
     /// The model database at the start, and after each committed entry.
     private var states: [State]
-    /// The expected database file of the real engine, or `nil` if the nodes run a model of the engine.
-    private(set) var file: CommittedFile?
+    /// The expected database files of the real engine, or `nil` if the nodes run a model of the engine.
+    private(set) var files: CommittedFiles?
     /// The IDs of transactions that insert their own ID into the database.
     private var trail: Set<UInt64> = []
     private var acknowledgedTransactions: Set<UInt64> = []
@@ -42,7 +42,7 @@ struct Checks {
     private var rejectedTransactions: Set<UInt64> = []
 
     init(plan: Plan) {
-        if plan.usesEngine { self.file = CommittedFile() }
+        if plan.usesEngine { self.files = CommittedFiles() }
         let view = View(
             pages: Array(repeating: .empty, count: plan.shape.pageCount), applied: .zero, opensAt: .zero)
         self.states = [State(pages: view.pages, hash: view.hash)]
@@ -118,9 +118,9 @@ struct Checks {
         self.count("entries")
         self.mix(entry.term.rawValue << 32 | entry.index.rawValue)
         self.committed.append((entry, term))
-        if let isReadable = self.file?.apply(entry) {
+        if let isReadable = self.files?.apply(entry) {
             if !isReadable { self.report("entry \(entry.index) cannot be decoded") }
-            self.mix(self.file?.hash ?? 0)
+            self.mix(self.files?.hash ?? 0)
             if entry.isPart { self.count("parts") }
             if entry.kind == .configuration { self.count("membership changes") }
             return
@@ -171,33 +171,38 @@ struct Checks {
         }
     }
 
-    /// Checks the log of a node that starts. The log must have all entries that the file lacks or contains only
+    /// Checks the log of a node that starts. The log must have all entries that the files lack or contain only
     /// partially (rules 2, 22, and 23).
     mutating func started(
-        _ id: NodeID, log: SteppedLog, checkpoint: CheckpointProgress, snapshotThrough: LogIndex,
+        _ id: NodeID, log: SteppedLog, snapshotThrough: LogIndex,
         configurations: [(index: LogIndex, configuration: Configuration)]
     ) {
         self.count("starts")
-        // The log may lack entries without pages, because the file does not need them.
+        // The log may lack entries without pages, because the files do not need them.
         let cut = self.committed[..<min(Int(log.firstIndex.previous.rawValue), self.committed.count)]
-        let lacksEntries =
-            self.file?.batches.contains { $0.upperBound > checkpoint.done && $0.lowerBound < log.firstIndex }
-            ?? cut.dropFirst(Int(checkpoint.done.rawValue)).contains { $0.entry.kind == .command }
-        if lacksEntries {
-            self.report("node \(id) needs entries after \(checkpoint.done), but its log begins at \(log.firstIndex)")
+        for name in self.files == nil ? [DatabaseFiles.database] : DatabaseFiles.databases {
+            let done = log.checkpoint(of: name).done
+            let lacksEntries =
+                self.files?[name].needsEntries(before: log.firstIndex, done: done, snapshotThrough: snapshotThrough)
+                ?? cut.dropFirst(Int(done.rawValue)).contains { $0.entry.kind == .command }
+            if lacksEntries {
+                self.report(
+                    "node \(id) needs entries of \(name) after \(done), but its log begins at \(log.firstIndex)")
+            }
         }
-        if checkpoint.intent > max(log.lastIndex, snapshotThrough) {
+        if log.newestIntent > max(log.lastIndex, snapshotThrough) {
             self.report(
-                "the file of node \(id) may have pages of entry \(checkpoint.intent), but its log ends at "
+                "a file of node \(id) may have pages of entry \(log.newestIntent), but its log ends at "
                     + "\(log.lastIndex)")
         }
-        if log.lastIndex < checkpoint.done {
-            self.report("the log of node \(id) ends at \(log.lastIndex), before entry \(checkpoint.done) of its file")
+        let done = log.checkpoints.values.map(\.done).max() ?? .zero
+        if log.lastIndex < done {
+            self.report("the log of node \(id) ends at \(log.lastIndex), before entry \(done) of a file")
         }
-        guard checkpoint.done <= self.committedIndex else {
-            return self.report("the file of node \(id) contains entry \(checkpoint.done), which is not committed")
+        guard done <= self.committedIndex else {
+            return self.report("a file of node \(id) contains entry \(done), which is not committed")
         }
-        let start = max(checkpoint.done, log.firstIndex.previous)
+        let start = max(done, log.firstIndex.previous)
         let expected = self.committed.prefix(Int(start.rawValue)).last { $0.entry.kind == .configuration }
         let newest = configurations.last { $0.index <= start }
         if expected?.entry.index != newest?.index {
@@ -235,7 +240,7 @@ struct Checks {
 
     /// Records that a node reported a transaction to its client as committed.
     mutating func acknowledged(_ id: UInt64) {
-        if self.file != nil {
+        if self.files != nil {
             self.count("transactions")
             self.acknowledgedTransactions.insert(id)
         } else if !self.committedTransactions.contains(id) {

@@ -73,7 +73,8 @@ extension Cluster {
     func damageFile() {
         let host = self.victim()
         // Files of this time are the older ones.
-        let (log, database, identity) = (host.logDisk.files, host.storedDatabase, host.identity)
+        let name = self.random.pick(self.databases)
+        let (log, database, identity) = (host.logDisk.files, host.stored(name), host.identity)
         self.after(.milliseconds(10)...(.seconds(2))) { [unowned self] in
             guard self.injectsFaults, host.identity == identity, self.maySpoil(host) else { return }
             if self.random.once(in: 2) { self.crash(host, power: self.random.once(in: 2)) }
@@ -81,7 +82,7 @@ extension Cluster {
             if self.random.below(10) < self.plan.storage.logDamage {
                 self.damageLog(of: host, damage, older: log)
             } else {
-                self.damageDatabase(of: host, damage, older: database)
+                self.damageDatabase(name, of: host, damage, older: database)
             }
         }
     }
@@ -188,7 +189,7 @@ struct PromisedLog {
     init(_ log: SteppedLog) {
         self.lastIndex = log.durableIndex
         self.hardState = log.hardState
-        self.checkpoint = log.checkpoints[DatabaseKey(DatabaseFiles.database)] ?? CheckpointProgress()
+        self.checkpoint = log.checkpoint()
     }
 
     /// Returns `true` if a log lacks entries or the vote.

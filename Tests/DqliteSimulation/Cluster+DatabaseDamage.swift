@@ -10,7 +10,7 @@ struct StoredDatabase {
 
 /// Damage to the files of databases.
 extension Cluster {
-    func damageDatabase(of host: Host, _ damage: FileDamage, older: StoredDatabase) {
+    func damageDatabase(_ name: String, of host: Host, _ damage: FileDamage, older: StoredDatabase) {
         guard self.plan.usesEngine else {
             // The model has no checksums, so it only imitates a node that finds damage.
             self.count(damage, to: "the model", kind: "models", on: host)
@@ -18,32 +18,33 @@ extension Cluster {
             host.node?.findDamageOfModel()
             return
         }
-        let (directory, current) = (host.directory, host.storedDatabase)
+        let (directory, current) = (host.directory, host.stored(name))
+        let (file, checksums) = (directory.database(name), directory.checksums(name))
         if damage != .swapped, self.random.once(in: 3) {
             // This file is only a cache, so damage to it must not raise an alarm.
-            self.count(damage, to: "the checksums", kind: "checksum files", on: host)
-            if damage == .unreadable { return directory.makeUnreadable(directory.checksums) }
+            self.count(damage, to: "the checksums of \(name)", kind: "checksum files", on: host)
+            if damage == .unreadable { return directory.makeUnreadable(checksums) }
             let content = self.content(after: damage, current.checksums, older: older.checksums)
-            return directory.overwrite(directory.checksums, with: content)
+            return directory.overwrite(checksums, with: content)
         }
         guard current.database != nil else { return }
-        self.count(damage, to: "the database", kind: "database files", on: host)
+        self.count(damage, to: "the file \(name)", kind: "database files", on: host)
         host.isDamaged = true
         var content = self.content(after: damage, current.database, older: older.database)
         switch damage {
         case .unreadable:
-            host.hasUnreadableDatabase = true
-            return directory.makeUnreadable(directory.database)
-        case .swapped where self.random.once(in: 2): content = self.random.pick(self.hosts).storedDatabase.database
+            host.unreadableDatabases.insert(name)
+            return directory.makeUnreadable(file)
+        case .swapped where self.random.once(in: 2): content = self.random.pick(self.hosts).stored(name).database
         case .swapped:
             content = current.checksums
-            directory.overwrite(directory.checksums, with: current.database)
+            directory.overwrite(checksums, with: current.database)
         // A backup contains both files.
-        case .older where self.random.once(in: 2): directory.overwrite(directory.checksums, with: older.checksums)
+        case .older where self.random.once(in: 2): directory.overwrite(checksums, with: older.checksums)
         default: break
         }
-        host.files.disk.overwrite(DatabaseFiles.database, with: content)
-        directory.overwrite(directory.database, with: content)
+        host.files.disk.overwrite(name, with: content)
+        directory.overwrite(file, with: content)
     }
 
     private func content(after damage: FileDamage, _ bytes: [UInt8]?, older: [UInt8]?) -> [UInt8]? {
@@ -57,9 +58,8 @@ extension Cluster {
 }
 
 extension Host {
-    var storedDatabase: StoredDatabase {
-        StoredDatabase(
-            database: self.files.disk.files[DatabaseFiles.database], checksums: self.directory.checksumContent)
+    func stored(_ name: String) -> StoredDatabase {
+        StoredDatabase(database: self.files.disk.files[name], checksums: self.directory.checksumContent(name))
     }
 }
 

@@ -116,12 +116,13 @@ extension Cluster {
         }
     }
 
-    /// Temporarily fills a log disk, so that the log cannot create more segments.
+    /// Temporarily fills the disks of a machine, so that the log cannot create more segments, and files cannot grow.
     private func fillDisk() {
         let host = self.victim()
         self.trace(host.id, "has a full disk")
-        host.logDisk.faults.capacity = self.random.below(2 * self.plan.log.segmentSize)
-        self.after(.milliseconds(100)...(.seconds(10))) { host.logDisk.faults.capacity = .max }
+        let size = self.plan.log.segmentSize
+        host.fillDisks(logCapacity: self.random.below(2 * size), databaseSpace: self.random.below(size))
+        self.after(.milliseconds(100)...(.seconds(10))) { for disk in host.disks { disk.faults.capacity = .max } }
     }
 
     private func changeMembers() {

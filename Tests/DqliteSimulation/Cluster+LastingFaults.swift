@@ -50,7 +50,7 @@ extension Cluster {
         case .frozen: host.pause()
         case .deaf: for other in self.hosts { self.network.block(from: other.index, to: host.index) }
         case .mute: for other in self.hosts { self.network.block(from: host.index, to: other.index) }
-        case .fullDisk: host.logDisk.faults.capacity = 0
+        case .fullDisk: host.fillDisks(logCapacity: 0, databaseSpace: 0)
         case .hungDisk: break
         }
     }

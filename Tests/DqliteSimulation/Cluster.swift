@@ -18,6 +18,7 @@ final class Cluster: @unchecked Sendable {
     var network: Network
     private(set) var hosts: [Host] = []
     private var clients: [Client] = []
+    private(set) var tenants: [Tenant] = []
     var checks: Checks
     var history = History()
     var counter: UInt64 = 0
@@ -64,6 +65,7 @@ final class Cluster: @unchecked Sendable {
         for host in self.hosts { self.start(host) }
         self.clients = (0..<plan.clients).map { Client(index: $0, cluster: self) }
         for client in self.clients { client.think() }
+        self.tenants = Tenant.names.prefix(plan.usesEngine ? plan.tenants : 0).map { Tenant($0, in: self) }
         self.scheduleFaults()
     }
 
@@ -78,6 +80,9 @@ final class Cluster: @unchecked Sendable {
             preconditionFailure("a disk without faults failed: \(error)")
         }
     }
+
+    /// The names of the databases of this run.
+    var databases: [String] { [DatabaseFiles.database] + self.tenants.map(\.name) }
 
     var isTraced: Bool { self.tracer != nil }
 
@@ -209,7 +214,7 @@ final class Cluster: @unchecked Sendable {
         for client in self.clients { client.think() }
     }
 
-    var areClientsIdle: Bool { self.clients.allSatisfy(\.isIdle) }
+    var areClientsIdle: Bool { self.clients.allSatisfy(\.isIdle) && self.tenants.allSatisfy(\.isIdle) }
 
     func makeTransaction() -> Transaction {
         let shape = self.plan.shape
@@ -340,7 +345,8 @@ extension Node {
     /// The state of the node, for debugging a failure.
     var summary: String {
         let raft = self.core.raft
-        let checkpoint = self.database.checkpoint
+        let checkpoints = self.storage.log.checkpoints.sorted { $0.key < $1.key }
+            .map { "\($0.key) done \($0.value.done), intent \($0.value.intent)" }
         let members = raft.configuration.servers.map { "\($0.id) \($0.role)" }.joined(separator: ", ")
         let followers = raft.peers.map { peer in
             "\(peer.id) has \(peer.match)" + (peer.needsSnapshot ? " and needs a snapshot" : "")
@@ -351,7 +357,7 @@ extension Node {
             + "committed \(raft.commitIndex), applied \(self.database.applied)"
             + (raft.isDamaged ? " (damaged)" : "") + (raft.isRestored ? " (restored)" : "")
             + (self.database.isOpen ? "" : " (not readable yet)")
-            + ", checkpoint done \(checkpoint.done), intent \(checkpoint.intent), members [\(members)]"
+            + ", checkpoints [\(checkpoints.joined(separator: "; "))], members [\(members)]"
             + (followers.isEmpty ? "" : ", followers [\(followers.joined(separator: ", "))]")
     }
 }

@@ -2,27 +2,31 @@ import DqliteLog
 import DqliteRaft
 import LogSimulation
 
-/// The files of a simulated database, which are on a different disk than the log.
+/// The files of the simulated databases, which are on a different disk than the log.
 struct DatabaseFiles {
     /// A Raft snapshot received from a leader (rule 25).
     struct Snapshot {
-        var metadata: SnapshotMetadata
-        /// The leader's newest checkpoint intent after the last read of its file.
-        var intent: LogIndex
-        /// The digest of the database after the entry at `intent`, or zero if it is not known.
-        var digest: UInt64
-
-        /// The checkpoint progress of the database after its installation.
-        var checkpoint: CheckpointProgress {
-            CheckpointProgress(
-                intent: max(self.intent, self.metadata.index), done: self.metadata.index, needsFile: self.digest != 0,
-                digest: self.digest)
+        struct File {
+            var name: String
+            /// The leader's checkpoint intent after the last read of the file.
+            var intent: LogIndex
+            /// The digest of the database after the entry at `intent`, or zero if it is not known.
+            var digest: UInt64
         }
+
+        var metadata: SnapshotMetadata
+        var files: [File] = []
+
+        /// The index of the newest entry whose pages any of the files may contain.
+        var intent: LogIndex { self.files.reduce(self.metadata.index) { max($0, $1.intent) } }
     }
 
-    /// The name of the database in the log, and of its file.
+    /// The name of the database that all clients share, in the log and as a file.
     static let database = "database"
-    private static let incoming = "incoming"
+    /// The names of all databases that a run can have.
+    static let databases = [Self.database] + Tenant.names
+    /// The prefix of received files.
+    private static let incoming = "incoming-"
     private static let snapshotRecord = "copy"
 
     let disk: SimulatedDisk
@@ -32,90 +36,91 @@ struct DatabaseFiles {
         self.disk.files = [Self.database: [UInt8](repeating: 0, count: shape.pageCount * Page.size)]
     }
 
-    // MARK: The file
+    // MARK: Files
 
-    /// Returns the contents of the file, or `nil` if it does not exist.
-    func content() throws(LogFileError) -> [UInt8]? { try self.content(of: Self.database) }
+    /// Returns the contents of a file, or `nil` if it does not exist.
+    func content(of name: String = Self.database) throws(LogFileError) -> [UInt8]? {
+        guard try self.exists(name) else { return nil }
+        return try Self.bytes(of: try self.disk.open(name))
+    }
 
     func read(_ range: Range<Int>) throws(LogFileError) -> [UInt8] {
         try Self.bytes(of: try self.disk.open(Self.database), range: range)
     }
 
-    func write(_ bytes: [UInt8], at offset: Int) throws(LogFileError) {
-        try Self.write(bytes, to: try self.disk.open(Self.database), at: offset)
-    }
-
-    func sync() throws(LogFileError) { try self.disk.open(Self.database).sync() }
-
-    // MARK: Growing the file
-
-    /// Returns the size of the file, or `nil` if it does not exist.
-    func size() throws(LogFileError) -> Int? {
-        guard try self.disk.names().contains(Self.database) else { return nil }
-        return try self.disk.open(Self.database).size
+    func write(_ bytes: [UInt8], to name: String = Self.database, at offset: Int) throws(LogFileError) {
+        try Self.write(bytes, to: try self.disk.open(name), at: offset)
     }
 
     /// Writes at an offset. Creates or extends the file if necessary.
-    func put(_ bytes: [UInt8], at offset: Int) throws(LogFileError) {
-        if try self.size() == nil { _ = try self.disk.create(Self.database, size: 0) }
-        if let size = try self.size(), size < offset + bytes.count { try self.resize(to: offset + bytes.count) }
-        try self.write(bytes, at: offset)
+    func put(_ bytes: [UInt8], into name: String, at offset: Int) throws(LogFileError) {
+        let file = try self.exists(name) ? self.disk.open(name) : self.disk.create(name, size: 0)
+        if file.size < offset + bytes.count { try self.disk.resize(name, to: offset + bytes.count) }
+        try self.write(bytes, to: name, at: offset)
     }
 
-    func resize(to size: Int) throws(LogFileError) { try self.disk.resize(Self.database, to: size) }
-    func syncNames() throws(LogFileError) { try self.disk.sync() }
+    func sync(_ name: String = Self.database) throws(LogFileError) { try self.disk.open(name).sync() }
+
+    private func exists(_ name: String) throws(LogFileError) -> Bool { try self.disk.names().contains(name) }
 
     // MARK: Received snapshots
 
     /// Whether a snapshot is being received or installed.
-    var hasIncoming: Bool { (try? self.disk.names().contains(Self.incoming)) ?? false }
-
-    func beginIncoming(size: Int) throws(LogFileError) { _ = try self.disk.create(Self.incoming, size: size) }
-
-    func writeIncoming(_ bytes: [UInt8], at offset: Int) throws(LogFileError) {
-        try Self.write(bytes, to: try self.disk.open(Self.incoming), at: offset)
+    var hasIncoming: Bool {
+        (try? self.disk.names().contains { $0.hasPrefix(Self.incoming) || $0 == Self.snapshotRecord }) ?? false
     }
 
-    /// Appends bytes to the received file.
-    func extendIncoming(with bytes: [UInt8], at offset: Int) throws(LogFileError) {
-        try self.disk.resize(Self.incoming, to: offset + bytes.count)
-        try self.writeIncoming(bytes, at: offset)
+    func beginIncoming(_ name: String) throws(LogFileError) { _ = try self.disk.create(Self.incoming + name, size: 0) }
+
+    func extendIncoming(_ name: String, with bytes: [UInt8], at offset: Int) throws(LogFileError) {
+        try self.put(bytes, into: Self.incoming + name, at: offset)
     }
 
-    func syncIncoming() throws(LogFileError) {
-        try self.disk.open(Self.incoming).sync()
+    func syncIncoming(_ name: String) throws(LogFileError) {
+        try self.sync(Self.incoming + name)
         try self.disk.sync()
     }
 
     /// Records a completely received snapshot. Once the record is durable, the node installs the snapshot even
     /// after a crash.
     func recordSnapshot(_ snapshot: Snapshot) throws(LogFileError) {
+        let metadata = snapshot.metadata
         var words = [
-            snapshot.metadata.index.rawValue, snapshot.metadata.term.rawValue,
-            snapshot.metadata.configurationIndex.rawValue,
-            snapshot.intent.rawValue, snapshot.digest,
+            metadata.index.rawValue, metadata.term.rawValue, metadata.configurationIndex.rawValue,
+            UInt64(snapshot.files.count),
         ]
-        let configuration = snapshot.metadata.configuration.encoded()
-        words.append(UInt64(configuration.count))
-        try self.replace(Self.snapshotRecord, with: words.flatMap(Self.bytes) + configuration)
+        for file in snapshot.files {
+            words += [UInt64(Self.databases.firstIndex(of: file.name)!), file.intent.rawValue, file.digest]
+        }
+        try self.replace(Self.snapshotRecord, with: words.flatMap(Self.bytes) + metadata.configuration.encoded())
     }
 
     /// Returns the recorded snapshot, or `nil` if there is none.
     func recordedSnapshot() throws(LogFileError) -> Snapshot? {
         guard let bytes = try self.content(of: Self.snapshotRecord) else { return nil }
-        let configuration = try? Configuration(decoding: bytes[48...])
+        let end = 4 + 3 * Int(Self.word(bytes, 3))
+        let configuration = try? Configuration(decoding: bytes[(end * 8)...])
         guard let configuration else { preconditionFailure("the recorded configuration is invalid") }
         return Snapshot(
             metadata: SnapshotMetadata(
                 index: LogIndex(Self.word(bytes, 0)), term: Term(Self.word(bytes, 1)), configuration: configuration,
                 configurationIndex: LogIndex(Self.word(bytes, 2))),
-            intent: LogIndex(Self.word(bytes, 3)), digest: Self.word(bytes, 4))
+            files: stride(from: 4, to: end, by: 3).map {
+                Snapshot.File(
+                    name: Self.databases[Int(Self.word(bytes, $0))], intent: LogIndex(Self.word(bytes, $0 + 1)),
+                    digest: Self.word(bytes, $0 + 2))
+            })
     }
 
-    /// Replaces the database with the received file, unless that has already happened.
-    func installIncoming() throws(LogFileError) {
-        guard try self.disk.names().contains(Self.incoming) else { return }
-        try self.disk.rename(Self.incoming, to: Self.database)
+    /// Replaces the databases with the received files, as far as that has not happened yet.
+    func install(_ snapshot: Snapshot) throws(LogFileError) {
+        for name in Self.databases {
+            if try self.exists(Self.incoming + name) {
+                try self.disk.rename(Self.incoming + name, to: name)
+            } else if !snapshot.files.contains(where: { $0.name == name }), try self.exists(name) {
+                try self.disk.remove(name)
+            }
+        }
         try self.disk.sync()
     }
 
@@ -126,7 +131,9 @@ struct DatabaseFiles {
 
     /// Removes the files of a snapshot that was never recorded.
     func removeLeftovers() throws(LogFileError) {
-        for name in [Self.incoming, "new"] where try self.disk.names().contains(name) { try self.disk.remove(name) }
+        for name in try self.disk.names() where name.hasPrefix(Self.incoming) || name == "new" {
+            try self.disk.remove(name)
+        }
     }
 
     // MARK: Bytes
@@ -137,11 +144,6 @@ struct DatabaseFiles {
         try file.sync()
         try self.disk.rename("new", to: name)
         try self.disk.sync()
-    }
-
-    private func content(of name: String) throws(LogFileError) -> [UInt8]? {
-        guard try self.disk.names().contains(name) else { return nil }
-        return try Self.bytes(of: try self.disk.open(name))
     }
 
     private static func bytes(_ word: UInt64) -> [UInt8] { withUnsafeBytes(of: word.littleEndian) { [UInt8]($0) } }

@@ -26,7 +26,7 @@ final class Host {
     /// Whether files on the disks were damaged, so that the node may raise an alarm.
     var isDamaged = false
     var hasDamagedModel = false
-    var hasUnreadableDatabase = false
+    var unreadableDatabases: Set<String> = []
     /// Whether the disks have ever lost entries or votes under their current identity.
     private(set) var hasLostData = false
     /// Whether the disks have lost data without getting a new identity, and the node has not caught up yet.
@@ -52,6 +52,15 @@ final class Host {
     var isPaused: Bool { self.deferred != nil }
     var isIntact: Bool { !self.isDamaged && !self.reliesOnWitnesses && self.node?.core.raft.isRestored != true }
 
+    /// Lets other programs take all disk space but this many bytes for the log and for the databases.
+    func fillDisks(logCapacity: Int, databaseSpace: Int) {
+        self.logDisk.faults.capacity = logCapacity
+        self.files.disk.faults.capacity = self.files.disk.usedSpace + databaseSpace
+    }
+
+    /// The number of bytes by which the databases can grow.
+    var freeSpace: Int { max(0, min(self.files.disk.faults.capacity, 1 << 40) - self.files.disk.usedSpace) }
+
     /// Replaces the disks with empty ones.
     func replaceDisks(identity: DirectoryID, plan: Plan) {
         for disk in self.disks { disk.files = [:] }
@@ -61,7 +70,7 @@ final class Host {
         self.snapshotThrough = .zero
         self.promise = .zero
         self.promisedLog = PromisedLog()
-        (self.isDamaged, self.hasDamagedModel, self.hasUnreadableDatabase) = (false, false, false)
+        (self.isDamaged, self.hasDamagedModel, self.unreadableDatabases) = (false, false, [])
     }
 
     /// Gives the disks a new identity, whose vote does not count until the node has caught up.

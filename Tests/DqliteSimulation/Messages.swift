@@ -49,8 +49,8 @@ enum SnapshotMessage {
 
     case offer(Offer)
     case accepted(UInt64)
-    /// A file that was read while checkpoints continued, and the newest checkpoint intent after the last read.
-    case content(UInt64, [UInt8], intent: LogIndex, digest: UInt64)
+    /// Files that were read while checkpoints continued.
+    case content(UInt64, [SnapshotPiece])
     /// The receiver has stored the snapshot, or has rejected it.
     case ended(UInt64, succeeded: Bool)
 }

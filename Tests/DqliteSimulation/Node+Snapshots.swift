@@ -1,19 +1,19 @@
 import DqliteLog
 import DqliteNode
 import DqliteRaft
+import NIOCore
 
 /// A Raft snapshot that a leader sends.
 struct OutgoingSnapshot {
     var number: UInt64
     var peer: NodeID
-    /// The source of the file's contents. Its `start` is the index up to which the file is complete (X0 of rule 25).
-    var source: any SnapshotReader
+    var source: any SnapshotSource
     /// Whether the peer has accepted the offer.
     var isAccepted = false
-    var content: [UInt8] = []
+    var pieces: [SnapshotPiece] = []
 }
 
-/// Raft snapshots: the database file that a leader sends to a lagging member (rule 25).
+/// Raft snapshots: the database files that a leader sends to a lagging member (rule 25).
 extension Node {
     /// How long a node waits for the next message about a snapshot.
     private static let timeout = VirtualTime.seconds(2)
@@ -22,8 +22,7 @@ extension Node {
         switch message {
         case .offer(let offer): self.receive(offer, from: sender)
         case .accepted(let number): self.readSnapshot(number)
-        case .content(let number, let content, let intent, let digest):
-            self.store(content, intent: intent, digest: digest, number, from: sender)
+        case .content(let number, let pieces): self.store(pieces, number, from: sender)
         case .ended(let number, let succeeded): self.endSnapshot(number, succeeded: succeeded)
         }
     }
@@ -34,15 +33,15 @@ extension Node {
         guard !self.outgoingSnapshots.contains(where: { $0.peer == peer }) else { return }
         self.cluster.counter += 1
         let number = self.cluster.counter
-        guard !self.isInstalling, !self.hasDamagedModel, let source = self.database.beginSnapshot(),
-            let term = self.storage.term(at: source.start),
-            let configuration = self.storage.configurations.last(where: { $0.index <= source.start })
+        guard !self.isInstalling, !self.hasDamagedModel, let (start, source) = self.database.beginSnapshot(),
+            let term = self.storage.term(at: start),
+            let configuration = self.storage.configurations.last(where: { $0.index <= start })
         else { return self.handle(.snapshotSent(peer, succeeded: false)) }
         self.cluster.checks.count("snapshots offered")
-        self.handle(.stream(number, start: source.start))
+        self.handle(.stream(number, start: start))
         self.outgoingSnapshots.append(OutgoingSnapshot(number: number, peer: peer, source: source))
         let metadata = SnapshotMetadata(
-            index: source.start, term: term, configuration: configuration.configuration,
+            index: start, term: term, configuration: configuration.configuration,
             configurationIndex: configuration.index)
         if let connections = self.connections {
             return connections.sendSnapshot(number, from: source, metadata, to: peer)
@@ -56,21 +55,20 @@ extension Node {
         }
     }
 
-    /// Reads the next chunk of the file. Checkpoints can change the file between reads.
+    /// Reads the next piece of the files. Checkpoints can change the files between reads.
     private func readSnapshot(_ number: UInt64) {
         self.after(.milliseconds(1)...(.milliseconds(20))) {
             guard let index = self.outgoingSnapshots.firstIndex(where: { $0.number == number }) else { return }
             do {
                 self.outgoingSnapshots[index].isAccepted = true
-                self.outgoingSnapshots[index].content += try self.outgoingSnapshots[index].source.read()
-                if !self.outgoingSnapshots[index].source.isComplete { return self.readSnapshot(number) }
+                let piece = try self.outgoingSnapshots[index].source.next(maximumSize: self.database.chunkSize)
+                self.outgoingSnapshots[index].pieces.append(piece)
+                guard case .end = piece else { return self.readSnapshot(number) }
                 let snapshot = self.outgoingSnapshots[index]
-                let (intent, digest) = (try snapshot.source.end(), snapshot.source.digest)
-                self.send(
-                    .snapshot(.content(number, snapshot.content, intent: intent, digest: digest)), to: snapshot.peer)
+                self.send(.snapshot(.content(number, snapshot.pieces)), to: snapshot.peer)
                 self.after(Self.timeout) { self.endSnapshot(number, succeeded: false) }
             } catch {
-                guard self.host.isDamaged else { return self.fail("cannot read the database") }
+                self.trace("cannot send a snapshot: \(error)")
                 self.endSnapshot(number, succeeded: false)
             }
         }
@@ -117,44 +115,53 @@ extension Node {
         self.after(.zero) { self.handle(.snapshotFailed) }
     }
 
-    /// Stores a received snapshot, and then installs it. The database remains in use until the installation starts.
-    private func store(_ content: [UInt8], intent: LogIndex, digest: UInt64, _ number: UInt64, from sender: NodeID) {
-        guard let offer = self.expected, offer.number == number else {
-            return self.send(.snapshot(.ended(number, succeeded: false)), to: sender)
-        }
+    /// Stores a received snapshot, and then installs it. The databases remain in use until the installation starts.
+    private func store(_ pieces: [SnapshotPiece], _ number: UInt64, from sender: NodeID) {
+        guard let offer = self.expected, offer.number == number,
+            let received = try? ReceivedSnapshot(offer.metadata, in: self.host.files, defect: self.cluster.defect)
+        else { return self.send(.snapshot(.ended(number, succeeded: false)), to: sender) }
         self.expected = nil
         self.cluster.checks.count("snapshots received")
         self.cluster.checks.installing(offer.metadata, on: self.id)
-        let snapshot = DatabaseFiles.Snapshot(metadata: offer.metadata, intent: intent, digest: digest)
-        let files = self.host.files
-        self.perform([{ try files.beginIncoming(size: content.count) }], on: .snapshot) {
-            self.write(content[...]) {
-                // With this defect, a crash during the installation leaves a mixture of the old and the new state.
-                let hasRecord = self.cluster.defect != .snapshotWithoutRecord
-                let record = hasRecord ? [{ try files.recordSnapshot(snapshot) }] : []
-                self.perform([{ try files.syncIncoming() }] + record, on: .snapshot) {
-                    self.send(.snapshot(.ended(number, succeeded: true)), to: sender)
-                    self.install(snapshot, hasRecord: hasRecord)
-                }
+        self.write(pieces[...], to: received, at: 0) { result in
+            switch result {
+            case .success(let snapshot):
+                self.send(.snapshot(.ended(number, succeeded: true)), to: sender)
+                self.install(snapshot)
+            case .failure(let error) where error.code == .disk: self.fail("\(error)")
+            case .failure(let error):
+                self.trace("cannot receive a snapshot: \(error)")
+                received.discard()
+                self.send(.snapshot(.ended(number, succeeded: false)), to: sender)
+                self.handle(.snapshotFailed)
             }
         }
     }
 
-    private func write(_ content: ArraySlice<UInt8>, then: @escaping () -> Void) {
-        let files = self.host.files
-        let first = content.startIndex
-        let chunk = content.prefix(self.database.chunkSize)
-        guard !chunk.isEmpty else { return then() }
-        let size = self.database.pageSize
-        self.perform(
-            [
-                {
-                    for page in stride(from: first, to: chunk.endIndex, by: size) {
-                        try files.writeIncoming(Array(chunk[page..<min(page + size, chunk.endIndex)]), at: page)
-                    }
+    private func write(
+        _ pieces: ArraySlice<SnapshotPiece>, to received: ReceivedSnapshot, at offset: Int,
+        then: @escaping (Result<DatabaseFiles.Snapshot, SnapshotError>) -> Void
+    ) {
+        let piece = pieces[pieces.startIndex]
+        self.work(on: .snapshot) {
+            Result { () throws(SnapshotError) -> DatabaseFiles.Snapshot? in
+                switch piece {
+                case .file(let name, let size): try received.beginFile(name, size: UInt64(size))
+                case .bytes(let bytes): try received.write(bytes.withUnsafeReadableBytes { Array($0) }, at: offset)
+                case .fileEnd(let intent, let digest): try received.endFile(intent: intent, digest: digest)
+                case .end(let newestIntent): return try received.finish(newestIntent: newestIntent)
                 }
-            ], on: .snapshot
-        ) { self.write(content.dropFirst(chunk.count), then: then) }
+                return nil
+            }
+        } then: { result in
+            switch result {
+            case .success(let snapshot?): then(.success(snapshot))
+            case .success(nil):
+                let next = if case .bytes(let bytes) = piece { offset + bytes.readableBytes } else { 0 }
+                self.write(pieces.dropFirst(), to: received, at: next, then: then)
+            case .failure(let error): then(.failure(error))
+            }
+        }
     }
 
     /// Performs disk operations in order.
@@ -170,10 +177,9 @@ extension Node {
 
     // MARK: Installing
 
-    /// Replaces the database and the log of this node with a received snapshot, like a real node.
-    ///
-    /// - Parameter hasRecord: Whether a restart finishes the installation if a crash interrupts it.
-    func install(_ snapshot: DatabaseFiles.Snapshot, hasRecord: Bool) {
+    /// Replaces the databases and the log of this node with a received snapshot, like a real node.
+    func install(_ snapshot: DatabaseFiles.Snapshot) {
+        let hasRecord = self.cluster.defect != .snapshotWithoutRecord
         self.isInstalling = true
         self.host.installs(through: snapshot.intent)
         self.handle(.installing)
@@ -209,7 +215,7 @@ extension Node {
                 } rejected: {
                     self.fail("cannot install a snapshot")
                 })
-        case .replaceFiles: self.perform([{ try files.installIncoming() }], on: .file, then: next)
+        case .replaceFiles: self.perform([{ try files.install(snapshot) }], on: .file, then: next)
         case .removeRecord: self.perform([{ try files.removeSnapshotRecord() }], on: .file, then: next)
         }
     }
@@ -220,6 +226,7 @@ extension Node {
         self.isInstalling = false
         self.trace("installed a snapshot at entry \(snapshot.metadata.index), complete at \(snapshot.intent)")
         self.cluster.checks.count("snapshots installed")
+        if snapshot.intent > snapshot.metadata.index { self.cluster.checks.count("snapshots with newer files") }
         self.database.check()
     }
 
@@ -232,7 +239,7 @@ extension Node {
             case .saveTerm(let term): try log.save(HardState(term: term))
             case .changeLog(let change):
                 try log.offerNow { (log) throws(LogError) in try log.offer(change, ticket: 0) }
-            case .replaceFiles: try files.installIncoming()
+            case .replaceFiles: try files.install(snapshot)
             case .removeRecord: try files.removeSnapshotRecord()
             }
         }
@@ -242,8 +249,10 @@ extension Node {
 extension DatabaseFiles.Snapshot {
     fileprivate func plan(for log: SteppedLog) -> InstallationPlan {
         InstallationPlan(
-            for: self.metadata, databases: [DatabaseKey(DatabaseFiles.database): self.intent],
-            digests: [DatabaseKey(DatabaseFiles.database): self.digest], log: log.status,
+            for: self.metadata,
+            databases: Dictionary(uniqueKeysWithValues: self.files.map { (DatabaseKey($0.name), $0.intent) }),
+            digests: Dictionary(uniqueKeysWithValues: self.files.map { (DatabaseKey($0.name), $0.digest) }),
+            log: log.status,
             term: log.term(of: self.metadata.index), savedTerm: log.hardState.term)
     }
 }

@@ -64,7 +64,7 @@ final class Node: @unchecked Sendable {
             try Self.install(snapshot, &log, host.files)
         }
         try host.files.removeLeftovers()
-        let checkpoint = log.checkpoints[DatabaseKey(DatabaseFiles.database)] ?? CheckpointProgress()
+        let checkpoint = log.checkpoint()
         if host.isDamaged {
             if host.promisedLog.isBroken(by: log) { host.lostData() }
             // The engine would find that its file does not match the digest in the log.
@@ -77,7 +77,7 @@ final class Node: @unchecked Sendable {
         self.storage = NodeLog(log)
         self.database =
             if plan.usesEngine {
-                try EngineDatabase(host, checkpoint: checkpoint, log: self.storage, in: cluster)
+                try EngineDatabase(host, log: self.storage, in: cluster)
             } else {
                 try ModelDatabase(host, checkpoint: checkpoint, in: cluster)
             }
@@ -112,8 +112,7 @@ final class Node: @unchecked Sendable {
             firstContext: cluster.random.next() >> 1)
         if !host.isDamaged {
             cluster.checks.started(
-                host.id, log: log, checkpoint: checkpoint, snapshotThrough: host.snapshotThrough,
-                configurations: configurations)
+                host.id, log: log, snapshotThrough: host.snapshotThrough, configurations: configurations)
         }
         if plan.usesConnections { self.connections = PeerConnections(of: self, configurations.last?.configuration) }
         self.database.node = self

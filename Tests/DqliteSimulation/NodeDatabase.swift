@@ -1,4 +1,3 @@
-import DqliteLog
 import DqliteNode
 import DqliteRaft
 
@@ -10,8 +9,6 @@ protocol NodeDatabase: AnyObject {
     var applied: LogIndex { get }
     /// Whether the database can be read. All entries whose pages the file may contain must be applied first (rule 22).
     var isOpen: Bool { get }
-    /// The newest checkpoint record in the log.
-    var checkpoint: CheckpointProgress { get }
 
     /// Starts periodic work.
     func run()
@@ -36,12 +33,11 @@ protocol NodeDatabase: AnyObject {
     /// Runs a read on the applied state, and counts an event with the given name.
     func serve(_ request: Request, _ how: String)
 
-    /// The size of a database page in bytes.
-    var pageSize: Int { get }
     /// The number of bytes of a snapshot that one operation reads or writes.
     var chunkSize: Int { get }
-    /// Starts to read the file for a snapshot, or returns `nil` if that is not possible now.
-    func beginSnapshot() -> (any SnapshotReader)?
+    /// Starts to read the files for a snapshot, which have all entries up to `start` (X0 of rule 25). Returns `nil` if
+    /// that is not possible now.
+    func beginSnapshot() -> (start: LogIndex, source: any SnapshotSource)?
     /// Closes the database before a snapshot replaces its file.
     func prepareForInstall()
     /// Opens the database after a snapshot has replaced its file.
@@ -55,22 +51,4 @@ protocol NodeDatabase: AnyObject {
     func checkAtEnd()
     /// Handles the end of the process.
     func end()
-}
-
-/// A database file that is read for a snapshot while checkpoints continue.
-protocol SnapshotReader: AnyObject {
-    /// The index up to which the file had the pages of all entries when the read started.
-    var start: LogIndex { get }
-    /// Reads the next chunk.
-    func read() throws -> [UInt8]
-    /// Whether the whole file has been read.
-    var isComplete: Bool { get }
-    /// Returns the index of the newest entry whose pages the chunks may contain.
-    func end() throws -> LogIndex
-    /// The digest of the database after that entry, or zero if it is not known.
-    var digest: UInt64 { get }
-}
-
-extension SnapshotReader {
-    var digest: UInt64 { 0 }
 }

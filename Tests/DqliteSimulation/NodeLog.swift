@@ -37,6 +37,14 @@ final class NodeLog: RaftLogReader, @unchecked Sendable {
 }
 
 extension SteppedLog {
+    /// Returns the newest checkpoint record of a database.
+    func checkpoint(of name: String = DatabaseFiles.database) -> CheckpointProgress {
+        self.checkpoints[DatabaseKey(name)] ?? CheckpointProgress()
+    }
+
+    /// The index of the newest entry whose pages any file may contain.
+    var newestIntent: LogIndex { self.checkpoints.values.map(\.intent).max() ?? .zero }
+
     /// Performs all pending actions.
     mutating func finishAll() throws(LogError) {
         while self.beginAction() { _ = self.finishAction() }

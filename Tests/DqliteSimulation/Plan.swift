@@ -72,6 +72,10 @@ package struct Plan: Sendable {
     /// The number of nodes that are not members of the cluster at first.
     package var extraNodes = 1
     package var clients = 5
+    /// The number of further databases, each with one client, if the nodes run the real engine. See ``Tenant``.
+    package var tenants = 0
+    /// How long a busy tenant waits before its next change.
+    package var tenantPause: ClosedRange<VirtualTime> = .milliseconds(1)...(.milliseconds(400))
     package var shape = DatabaseShape()
     /// Whether the nodes run the real engine instead of a model of it.
     package var usesEngine = false
@@ -249,6 +253,8 @@ extension Plan {
         self.partPages = random.pick([nil, 1, 2, 4])
         self.pacesBatches = random.once(in: 2)
         self.hasLastingFault = random.once(in: 2)
+        self.tenants = random.pick([0, 2, 2, 3])
+        self.tenantPause = .milliseconds(1)...(.milliseconds(random.pick([100, 400, 1000])))
     }
 
     /// Returns the same plan for the real engine, with larger size limits because its pages are larger.

@@ -5,6 +5,7 @@ extension Plan {
     package enum Fault: String, CaseIterable, Sendable {
         case loss, duplication, lateness, partitions, flaps, slowness, diskErrors, fullDisks, lostDisks, crashes
         case restoredDisks, pauses, drift, transfers, membershipChanges, bandwidth, attacks, moves, damage
+        case tenants
     }
 
     /// Disables a kind of fault.
@@ -33,6 +34,7 @@ extension Plan {
         case .bandwidth: self.network.bandwidth = nil
         case .attacks: self.network.attackInterval = nil
         case .moves: self.crashes.moves = 0
+        case .tenants: self.tenants = 0
         }
     }
 }

@@ -5,12 +5,14 @@ import DqliteWire
 package struct BatchReader: Sendable {
     private struct MissingPart: Error {}
 
-    private var parts: [String: [FramesCommand]] = [:]
+    private var parts: [String: [(command: FramesCommand, index: UInt64)]] = [:]
 
     package init() {}
 
-    /// Returns all pages of a batch if the entry completes it, and the number of its entries.
-    package mutating func add(_ entry: [UInt8]) throws -> (command: FramesCommand, count: Int)? {
+    /// Returns all pages of a batch if the entry completes it, and the index of its first entry.
+    package mutating func add(
+        _ entry: [UInt8], at index: UInt64 = 0
+    ) throws -> (command: FramesCommand, first: UInt64)? {
         func decode<Command: DqliteMessage>(_ bytes: [UInt8]) throws -> Command {
             try bytes.withUnsafeBytes { bytes in
                 var reader = WordReader(bytes, message: Command.messageName)
@@ -22,11 +24,11 @@ package struct BatchReader: Sendable {
         let earlier = self.parts.removeValue(forKey: command.name).flatMap { part.position == 0 ? nil : $0 } ?? []
         guard earlier.count == part.position else { throw MissingPart() }
         guard part.position + 1 == part.partCount else {
-            self.parts[command.name] = earlier + [command]
+            self.parts[command.name] = earlier + [(command, index)]
             return nil
         }
-        command.pageNumbers = earlier.flatMap(\.pageNumbers) + command.pageNumbers
-        command.pages = earlier.flatMap(\.pages) + command.pages
-        return (command, earlier.count + 1)
+        command.pageNumbers = earlier.flatMap(\.command.pageNumbers) + command.pageNumbers
+        command.pages = earlier.flatMap(\.command.pages) + command.pages
+        return (command, earlier.first?.index ?? index)
     }
 }

@@ -64,6 +64,8 @@ package final class SimulatedDisk: LogFileSystem {
     package var isCrashed: Bool { self.state.withLock { $0.isCrashed } }
     /// The number of file syncs so far.
     package var syncs: Int { self.state.withLock { $0.syncs } }
+    /// The size of all files together, in bytes.
+    package var usedSpace: Int { self.state.withLock { $0.usedSpace } }
     /// The contents of the segments that the log has removed.
     package var retired: [String: [UInt8]] { self.state.withLock { $0.retired } }
 
@@ -146,6 +148,9 @@ package final class SimulatedDisk: LogFileSystem {
                 throw LogFileError(.write, file: name, code: 2, reason: "the file is missing")
             }
             let surplus = state.nodes[node]!.current.count - size
+            guard surplus >= 0 || state.usedSpace - surplus <= state.faults.capacity else {
+                throw LogFileError(.write, file: name, code: 28, reason: "the disk is full", isDiskFull: true)
+            }
             if surplus > 0 { state.nodes[node]!.current.removeLast(surplus) }
             if surplus < 0 { state.nodes[node]!.current += [UInt8](repeating: 0, count: -surplus) }
             state.nodes[node]!.pending.append(.resize(size))
@@ -180,7 +185,7 @@ package final class SimulatedDisk: LogFileSystem {
 
     package func create(_ name: String, size: Int) throws(LogFileError) -> any LogFile {
         let node = try self.step(.create, name) { (state) throws(LogFileError) in
-            let used = state.names.reduce(0) { $0 + ($1.key == name ? 0 : state.nodes[$1.value]!.current.count) }
+            let used = state.usedSpace - (state.names[name].map { state.nodes[$0]!.current.count } ?? 0)
             let number = state.nextNode
             state.nextNode += 1
             state.names[name] = number
@@ -319,6 +324,8 @@ package final class SimulatedDisk: LogFileSystem {
 }
 
 extension SimulatedDisk.State {
+    fileprivate var usedSpace: Int { self.names.values.reduce(0) { $0 + self.nodes[$1]!.current.count } }
+
     /// Writes a random part of a file's pending changes to the disk, and discards the rest.
     fileprivate mutating func settle(_ node: Int) {
         let share = Int.random(in: 0...4, using: &self.random)

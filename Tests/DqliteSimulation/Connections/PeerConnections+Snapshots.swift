@@ -1,4 +1,3 @@
-import DqliteLog
 import DqliteNode
 import DqliteRaft
 import NIOCore
@@ -23,7 +22,7 @@ extension PeerConnections {
     // MARK: Sending
 
     func sendSnapshot(
-        _ number: UInt64, from reader: any SnapshotReader, _ metadata: SnapshotMetadata, to peer: NodeID
+        _ number: UInt64, from source: any SnapshotSource, _ metadata: SnapshotMetadata, to peer: NodeID
     ) {
         guard let address = self.transport.address(of: peer) else {
             return self.node.endSnapshot(number, succeeded: false)
@@ -37,7 +36,7 @@ extension PeerConnections {
                 let channel = try result.get()
                 // The event loop reads the files. Real nodes use other threads, but the result is the same, because the
                 // transfer takes much longer than the reads.
-                let sender = FilePieces(reader).makeSender(
+                let sender = source.makeSender(
                     term: term, metadata: metadata, settings: self.settings, threads: .ofEventLoop
                 ) { [weak self] result in self?.sentSnapshot(number, result) }
                 try channel.pipeline.syncOperations.addHandler(sender.handler)
@@ -69,15 +68,13 @@ extension PeerConnections {
 
     func snapshotReceiver(from sender: NodeID) -> any ChannelHandler {
         let expectation = Expectation()
-        // With this defect, a crash during the installation leaves a mixture of the old and the new state.
-        let hasRecord = self.cluster.defect != .snapshotWithoutRecord
         let receiver = ReceivedSnapshot.makeReceiver(
             settings: self.settings,
             threads: DiskThreads { [weak self] work, cancel in
                 if let self { self.perform(DiskJob(work: work, cancel: cancel)) } else { cancel() }
             },
-            open: { [files = self.host.files] offer throws(SnapshotError) in
-                try ReceivedSnapshot(offer.metadata, in: files, hasRecord: hasRecord)
+            open: { [files = self.host.files, defect = self.cluster.defect] offer throws(SnapshotError) in
+                try ReceivedSnapshot(offer.metadata, in: files, defect: defect)
             },
             accept: { [weak self] offer, decision in
                 guard let self, !self.isOver else { return decision.fail(ChannelError.ioOnClosedChannel) }
@@ -102,7 +99,7 @@ extension PeerConnections {
                 switch result {
                 case .success(let snapshot):
                     self.cluster.checks.count("snapshots received")
-                    self.node.install(snapshot, hasRecord: hasRecord)
+                    self.node.install(snapshot)
                 case .failure(let error) where error.code == .disk: self.node.fail("\(error)")
                 case .failure(let error):
                     self.node.trace("cannot receive a snapshot: \(error)")
@@ -143,96 +140,4 @@ extension PeerConnections {
 private final class Expectation: @unchecked Sendable {
     var isWanted = false
     var cancel: ((String) -> Void)?
-}
-
-/// Returns the file of a database in pieces.
-///
-/// `@unchecked Sendable`: A simulation runs one event at a time.
-private final class FilePieces: SnapshotSource, @unchecked Sendable {
-    private let reader: any SnapshotReader
-    private var hasBegun = false
-    private var intent: LogIndex?
-
-    init(_ reader: any SnapshotReader) { self.reader = reader }
-
-    /// Real nodes use the size only in log messages.
-    var size: Int { 0 }
-
-    func next(maximumSize: Int) throws(SnapshotError) -> SnapshotPiece {
-        if let intent = self.intent { return .end(newestIntent: intent) }
-        guard self.hasBegun else {
-            self.hasBegun = true
-            return .file(name: DatabaseFiles.database, size: .max)
-        }
-        do {
-            while !self.reader.isComplete {
-                let bytes = try self.reader.read()
-                if !bytes.isEmpty { return .bytes(ByteBuffer(bytes: bytes)) }
-            }
-            let intent = try self.reader.end()
-            self.intent = intent
-            return .fileEnd(intent: intent, digest: self.reader.digest)
-        } catch {
-            throw SnapshotError(.engine, "cannot read the database: \(error)")
-        }
-    }
-}
-
-/// Stores a received snapshot on a simulated disk.
-///
-/// `@unchecked Sendable`: A simulation runs one event at a time.
-private final class ReceivedSnapshot: SnapshotStorage, @unchecked Sendable {
-    private let files: DatabaseFiles
-    private let metadata: SnapshotMetadata
-    private let hasRecord: Bool
-    private(set) var size = 0
-    private var digest: UInt64 = 0
-    /// Whether the disk has a file that the node does not need if the snapshot fails.
-    private var hasFile = false
-
-    init(_ metadata: SnapshotMetadata, in files: DatabaseFiles, hasRecord: Bool) throws(SnapshotError) {
-        self.metadata = metadata
-        self.files = files
-        self.hasRecord = hasRecord
-        guard !files.hasIncoming else { throw SnapshotError(.rejected, "another snapshot is being received") }
-    }
-
-    func beginFile(_ name: String, size: UInt64) throws(SnapshotError) {
-        self.hasFile = true
-        try self.change { () throws(LogFileError) in try self.files.beginIncoming(size: 0) }
-    }
-
-    func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(SnapshotError) {
-        let copy = Array(bytes)
-        try self.change { () throws(LogFileError) in try self.files.extendIncoming(with: copy, at: Int(offset)) }
-        self.size += copy.count
-    }
-
-    func endFile(intent: LogIndex, digest: UInt64) throws(SnapshotError) {
-        self.digest = digest
-        try self.change { () throws(LogFileError) in try self.files.syncIncoming() }
-    }
-
-    func finish(newestIntent: LogIndex) throws(SnapshotError) -> DatabaseFiles.Snapshot {
-        let snapshot = DatabaseFiles.Snapshot(metadata: self.metadata, intent: newestIntent, digest: self.digest)
-        if self.hasRecord {
-            try self.change { () throws(LogFileError) in try self.files.recordSnapshot(snapshot) }
-        }
-        self.hasFile = false
-        return snapshot
-    }
-
-    func discard() {
-        guard self.hasFile else { return }
-        self.hasFile = false
-        try? self.files.removeLeftovers()
-    }
-
-    private func change(_ body: () throws(LogFileError) -> Void) throws(SnapshotError) {
-        do throws(LogFileError) {
-            try body()
-        } catch {
-            throw SnapshotError(.disk, "cannot store a snapshot: \(error)")
-        }
-    }
 }

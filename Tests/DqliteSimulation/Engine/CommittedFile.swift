@@ -2,38 +2,60 @@ import DqliteProtocol
 import DqliteRaft
 import LogSimulation
 
-/// The file that results from applying all committed entries. Each node's database must match it byte for byte.
-struct CommittedFile {
-    private static let pageSize = 4096
-
-    private(set) var bytes: [UInt8] = []
-    private var hashes: [UInt64] = []
-    /// The combined hash of all pages after each entry. The first element is for the empty file, before entry 1.
-    private var history: [UInt64] = [0]
+/// The files that result from applying all committed entries. Each node's databases must match them byte for byte.
+struct CommittedFiles {
+    private var files: [String: CommittedFile] = [:]
     private var reader = BatchReader()
-    /// The indexes of the commands since the last complete batch.
-    private var commands: [LogIndex] = []
-    /// The first and the last entry of each complete batch.
-    private(set) var batches: [ClosedRange<LogIndex>] = []
 
-    /// The index of the newest entry that changes pages.
-    var lastCommand: LogIndex { self.batches.last?.upperBound ?? .zero }
+    subscript(name: String) -> CommittedFile { self.files[name] ?? CommittedFile() }
 
-    var hash: UInt64 { self.history[self.history.count - 1] }
-
-    func hash(after index: LogIndex) -> UInt64 { self.history[Int(index.rawValue)] }
+    var hash: UInt64 { self.files.values.reduce(0) { $0 ^ $1.hash } }
 
     /// - Returns: `true` if the entry could be decoded.
     mutating func apply(_ entry: Entry) -> Bool {
-        let batch: (command: FramesCommand, count: Int)?
-        do { batch = entry.kind == .command ? try self.reader.add(entry.data) : nil } catch { return false }
-        if entry.kind == .command { self.commands.append(entry.index) }
-        guard let (command, parts) = batch else {
-            self.history.append(self.hash)
+        guard entry.kind == .command else { return true }
+        do {
+            guard let (command, first) = try self.reader.add(entry.data, at: entry.index.rawValue) else { return true }
+            self.files[command.name, default: CommittedFile()].apply(command, in: LogIndex(first)...entry.index)
             return true
+        } catch {
+            return false
         }
-        self.batches.append(self.commands[self.commands.count - parts]...entry.index)
-        self.commands = []
+    }
+}
+
+/// The file of one database after all committed entries.
+struct CommittedFile {
+    private static let pageSize = 4096
+    /// The hash of a database that was deleted or never created, whether or not it has a file.
+    static let blank: UInt64 = 0
+
+    private(set) var bytes: [UInt8] = []
+    private var hashes: [UInt64] = []
+    /// The first and the last entry of each complete batch, and the hash of the file after it.
+    private var batches: [(entries: ClosedRange<LogIndex>, hash: UInt64)] = []
+
+    /// The index of the newest entry that changes pages.
+    var lastCommand: LogIndex { self.batches.last?.entries.upperBound ?? .zero }
+
+    var hash: UInt64 { self.batches.last?.hash ?? Self.blank }
+
+    func hash(after index: LogIndex) -> UInt64 {
+        self.batches.last { $0.entries.upperBound <= index }?.hash ?? Self.blank
+    }
+
+    /// Returns `true` if a node's file, which is complete up to `done`, lacks an entry before `first`.
+    func needsEntries(before first: LogIndex, done: LogIndex, snapshotThrough: LogIndex) -> Bool {
+        // The log forgets the checkpoints of a deleted database.
+        let done = done > .zero ? done : self.batches.last { $0.hash == Self.blank }?.entries.upperBound ?? .zero
+        return self.batches.contains { entries, _ in
+            // A snapshot can start between the parts of a batch that its file contains.
+            let isReceived = entries.upperBound >= first && entries.upperBound <= snapshotThrough
+            return entries.upperBound > done && entries.lowerBound < first && !isReceived
+        }
+    }
+
+    mutating func apply(_ command: FramesCommand, in entries: ClosedRange<LogIndex>) {
         for (index, number) in command.pageNumbers.enumerated() {
             let page = command.pages[index * Self.pageSize..<(index + 1) * Self.pageSize]
             self.resize(to: max(self.hashes.count, Int(number)))
@@ -44,8 +66,12 @@ struct CommittedFile {
         // The header of the file contains the size of the database in pages.
         let count = self.bytes[28..<32].reduce(0) { $0 << 8 | Int($1) }
         self.resize(to: count)
-        self.history.append(self.hashes.reduce(0, ^))
-        return true
+        self.batches.append((entries, Self.isBlank(self.bytes) ? Self.blank : self.hashes.reduce(0, ^)))
+    }
+
+    /// Returns `true` if a file has only its first page, no user version, and no tables.
+    private static func isBlank(_ bytes: [UInt8]) -> Bool {
+        bytes.count == Self.pageSize && bytes[60..<64] == [0, 0, 0, 0] && bytes[103..<105] == [0, 0]
     }
 
     private mutating func resize(to count: Int) {
@@ -61,7 +87,8 @@ struct CommittedFile {
     }
 
     static func hash(of bytes: [UInt8]) -> UInt64 {
-        stride(from: 0, to: bytes.count, by: Self.pageSize).reduce(0) { hash, offset in
+        if Self.isBlank(bytes) { return Self.blank }
+        return stride(from: 0, to: bytes.count, by: Self.pageSize).reduce(0) { hash, offset in
             hash ^ Self.hash(bytes[offset..<min(offset + Self.pageSize, bytes.count)], at: offset / Self.pageSize + 1)
         }
     }

@@ -9,30 +9,35 @@ extension EngineDatabase {
     func check() {
         // This check finds damage early, so half of the runs leave that to clients, snapshots, and the scan.
         if self.host.isDamaged, self.cluster.injectsFaults, self.cluster.seed.isMultiple(of: 2) { return }
-        guard self.isOpen, let content = self.content else { return }
+        guard self.isOpen, let files = self.cluster.checks.files else { return }
         guard self.applied <= self.cluster.checks.committedIndex else {
             return self.cluster.checks.report(
                 "node \(self.number) applied entry \(self.applied), which is not committed")
         }
-        if CommittedFile.hash(of: content) != self.cluster.checks.file?.hash(after: self.applied) {
-            self.cluster.checks.report("node \(self.number) has wrong pages after entry \(self.applied)")
+        for name in DatabaseFiles.databases {
+            // Comparing all pages is slow, so skip databases that no entry has changed.
+            let expected = files[name].hash(after: self.applied)
+            guard self.checkedHashes.updateValue(expected, forKey: name) != expected else { continue }
+            if let content = self.content(of: name), CommittedFile.hash(of: content) != expected {
+                self.cluster.checks.report("node \(self.number) has wrong pages in \(name) after entry \(self.applied)")
+            }
         }
     }
 
-    /// All pages of the committed view.
-    private var content: [UInt8]? {
+    /// Returns all pages of a database's committed view.
+    private func content(of name: String) -> [UInt8]? {
         guard let engine = self.engine else { return nil }
         var content: [UInt8]?
         let box = Box()
-        engine.dump(database: DatabaseFiles.database) { box.result = $0 }
+        engine.dump(database: name) { box.result = $0 }
         while box.result == nil, let job = engine.takeJob(.readers) { job() }
         if box.result == nil { engine.ring() }
         switch box.result {
         case .success(let response): content = response.files[0].content
         case .failure(let error) where error.code == FailureCode.databaseNotFound: content = []
         case .failure where self.host.isDamaged && !engine.damage.isEmpty: break
-        case .failure(let error): self.cluster.checks.report("node \(self.number) cannot read its database: \(error)")
-        case nil: self.cluster.checks.report("node \(self.number) does not finish reading its database")
+        case .failure(let error): self.cluster.checks.report("node \(self.number) cannot read \(name): \(error)")
+        case nil: self.cluster.checks.report("node \(self.number) does not finish reading \(name)")
         }
         return content
     }
@@ -46,52 +51,56 @@ extension EngineDatabase {
         guard self.isOpen, self.applied == committed else {
             return "node \(self.number) has applied \(self.applied) of \(committed) entries"
         }
-        guard let file = self.cluster.checks.file else { return nil }
-        guard self.checkpoint.done >= file.lastCommand else {
-            return "the file of node \(self.number) has entries up to \(self.checkpoint.done), not \(file.lastCommand)"
-        }
+        self.checkedHashes = [:]
         self.check()
-        let isRight = (try? self.host.files.content()) ?? [] == file.bytes
-        if self.host.isDamaged, !isRight || self.host.hasUnreadableDatabase || self.engine?.damage.isEmpty == false {
-            return "the damaged file of node \(self.number) is not repaired"
+        return self.cluster.databases.lazy.compactMap { self.difference(inFile: $0) }.first
+    }
+
+    private func difference(inFile name: String) -> String? {
+        guard let expected = self.cluster.checks.files?[name] else { return nil }
+        let isBlank = expected.hash == CommittedFile.blank
+        let done = self.storage.log.checkpoint(of: name).done
+        // The log forgets the checkpoints of a deleted database.
+        guard done >= expected.lastCommand || (isBlank && done == .zero) else {
+            return "the file \(name) of node \(self.number) has entries up to \(done), not \(expected.lastCommand)"
         }
-        if !isRight {
-            self.cluster.checks.report("node \(self.number) has wrong pages in its file at the end")
+        let content = (try? self.host.files.content(of: name)) ?? []
+        let isRight = isBlank ? CommittedFile.hash(of: content) == CommittedFile.blank : content == expected.bytes
+        let isReadable = !self.host.unreadableDatabases.contains(name) && self.engine?.damage.isEmpty != false
+        if self.host.isDamaged, !isRight || !isReadable {
+            return "the damaged file \(name) of node \(self.number) is not repaired"
         }
+        if !isRight { self.cluster.checks.report("node \(self.number) has wrong pages in its file \(name) at the end") }
         return nil
     }
 
     func checkAtEnd() {
-        for (sql, check) in [
-            (
-                "PRAGMA integrity_check",
-                { rows in rows == [[.text("ok")]] ? nil : "fails its integrity check: \(rows)" }
-            ),
-            (
-                "SELECT id FROM trail",
-                { rows in
-                    let ids = rows.compactMap { if case .integer(let id) = $0[0] { UInt64(id) } else { nil } }
-                    return self.cluster.checks.trailProblem(Set(ids))
-                }
-            ),
-        ] as [(String, ([[Value]]) -> String?)] {
-            switch self.query(sql) {
-            case .success(let rows):
-                if let problem = check(rows) { self.cluster.checks.report("node \(self.number) \(problem)") }
-            case .failure(let error): self.cluster.checks.report("\(sql) failed on node \(self.number): \(error)")
-            case nil: self.cluster.checks.report("\(sql) does not finish on node \(self.number)")
+        for name in self.cluster.databases {
+            self.check("PRAGMA integrity_check", on: name) { result in
+                (try? result.get()) == [[.text("ok")]] ? nil : "fails the integrity check of \(name): \(result)"
             }
         }
+        self.check("SELECT id FROM trail", on: DatabaseFiles.database) { result in
+            guard case .success(let rows) = result else { return "cannot read the trail: \(result)" }
+            let ids = rows.compactMap { if case .integer(let id) = $0[0] { UInt64(id) } else { nil } }
+            return self.cluster.checks.trailProblem(Set(ids))
+        }
+        for tenant in self.cluster.tenants { self.check(Tenant.query, on: tenant.name, tenant.problemAtEnd) }
+    }
+
+    /// Runs a query, and reports the problem that `examine` finds in its result.
+    private func check(_ sql: String, on name: String, _ examine: (TenantCall.Outcome) -> String?) {
+        let problem = self.query(sql, on: name).map(examine) ?? "does not finish \(sql) on \(name)"
+        if let problem { self.cluster.checks.report("node \(self.number) \(problem)") }
     }
 
     /// Runs a query on the committed view.
     ///
     /// - Returns: The result, or `nil` if the query does not finish.
-    private func query(_ sql: String) -> Result<[[Value]], EngineError>? {
+    private func query(_ sql: String, on name: String) -> Result<[[Value]], EngineError>? {
         guard let engine = self.engine else { return nil }
         do throws(EngineError) {
-            let session = try engine.openSession(
-                database: DatabaseFiles.database, encoding: .dqlite, isStateless: false)
+            let session = try engine.openSession(database: name, encoding: .dqlite, isStateless: false)
             var result: Result<[[Value]], EngineError>?
             guard let bytes = try? QuerySQLRequest(sql: sql).dqliteBytes(revision: 0) else { return nil }
             session.run(

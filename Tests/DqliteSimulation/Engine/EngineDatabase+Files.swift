@@ -1,7 +1,9 @@
 import CReplicaPager
 import DqliteEngine
 import DqliteLog
+import DqliteNode
 import DqliteRaft
+import LogSimulation
 
 #if canImport(Glibc)
     import Glibc
@@ -13,7 +15,7 @@ import DqliteRaft
 
 /// The engine's file operations. They also change the simulated disk, which tracks what survives a crash.
 extension EngineDatabase {
-    /// The functions that the engine calls to change its file. They hold an unretained reference to this object.
+    /// The functions that the engine calls to change its files. They hold an unretained reference to this object.
     var fileCalls: FileCalls {
         func database(_ context: UnsafeMutableRawPointer?) -> EngineDatabase {
             Unmanaged<EngineDatabase>.fromOpaque(context!).takeUnretainedValue()
@@ -23,32 +25,39 @@ extension EngineDatabase {
                 context: Unmanaged.passUnretained(self).toOpaque(),
                 pwrite: { database($0).write($1, UnsafeRawBufferPointer(start: $2, count: $3), at: Int($4)) },
                 ftruncate: { database($0).truncate($1, to: Int($2)) },
-                fdatasync: { context, _ in database(context).sync() },
+                fdatasync: { database($0).sync($1) },
                 fsync: { context, _ in database(context).syncNames() }))
     }
 
     private func write(_ descriptor: CInt, _ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int {
-        let files = self.host.files
-        let copy = Array(bytes)
-        guard self.change({ () throws(LogFileError) in try files.put(copy, at: offset) }) else { return -1 }
+        let (files, copy) = (self.host.files, Array(bytes))
+        guard self.change(descriptor, { name throws(LogFileError) in try files.put(copy, into: name, at: offset) })
+        else { return -1 }
         return pwrite(descriptor, bytes.baseAddress, bytes.count, off_t(offset))
     }
 
     private func truncate(_ descriptor: CInt, to size: Int) -> CInt {
-        let files = self.host.files
-        guard self.change({ () throws(LogFileError) in try files.resize(to: size) }) else { return -1 }
+        let disk = self.host.files.disk
+        guard self.change(descriptor, { name throws(LogFileError) in try disk.resize(name, to: size) })
+        else { return -1 }
         return ftruncate(descriptor, off_t(size))
     }
 
-    private func sync() -> CInt {
+    private func sync(_ descriptor: CInt) -> CInt {
         if self.cluster.defect == .doneBeforeSync { return 0 }
         let files = self.host.files
-        return self.change({ () throws(LogFileError) in try files.sync() }) ? 0 : -1
+        return self.change(descriptor, { name throws(LogFileError) in try files.sync(name) }) ? 0 : -1
     }
 
     private func syncNames() -> CInt {
-        let files = self.host.files
-        return self.change({ () throws(LogFileError) in try files.syncNames() }) ? 0 : -1
+        let disk = self.host.files.disk
+        return self.change({ () throws(LogFileError) in try disk.sync() }) ? 0 : -1
+    }
+
+    /// Changes an open file on the simulated disk, unless the file has lost its name.
+    private func change(_ descriptor: CInt, _ effect: @escaping (String) throws(LogFileError) -> Void) -> Bool {
+        let name = self.host.directory.name(of: descriptor)
+        return self.change { () throws(LogFileError) in if let name { try effect(name) } }
     }
 
     /// Changes the simulated disk. During a checkpoint, the change takes simulated time.
@@ -76,54 +85,9 @@ extension EngineDatabase {
 
     // MARK: Snapshots
 
-    func beginSnapshot() -> (any SnapshotReader)? {
+    func beginSnapshot() -> (start: LogIndex, source: any SnapshotSource)? {
         guard let engine = self.engine, self.isOpen else { return nil }
         // The closure does not need to keep log entries, because the node registers the snapshot in the same event.
-        return (try? engine.beginCopy { _ in }).map { EngineSnapshotSource($0, of: self) }
-    }
-}
-
-/// Reads the engine's file for a snapshot.
-private final class EngineSnapshotSource: SnapshotReader {
-    private let copy: EngineCopy
-    private unowned let database: EngineDatabase
-    private(set) var isComplete = false
-    private var isBegun = false
-    private(set) var digest: UInt64 = 0
-
-    init(_ copy: EngineCopy, of database: EngineDatabase) {
-        self.copy = copy
-        self.database = database
-    }
-
-    var start: LogIndex { self.copy.start }
-
-    func read() throws -> [UInt8] {
-        if !self.isBegun {
-            self.isBegun = true
-            // If there is no file yet, the log contains the whole database.
-            guard try self.copy.nextFile() != nil else {
-                self.isComplete = true
-                return []
-            }
-        }
-        let size = self.database.chunkSize
-        var result: Result<Int, EngineError> = .success(0)
-        let piece = [UInt8](unsafeUninitializedCapacity: size) { memory, count in
-            result = Result { () throws(EngineError) in try self.copy.read(into: UnsafeMutableRawBufferPointer(memory))
-            }
-            count = (try? result.get()) ?? 0
-        }
-        if try result.get() < size {
-            self.digest = try self.copy.endFile().digest
-            guard try self.copy.nextFile() == nil else { preconditionFailure("the engine has more than one database") }
-            self.isComplete = true
-        }
-        return piece
-    }
-
-    func end() -> LogIndex {
-        let intent = self.copy.finish()
-        return self.database.cluster.defect == .snapshotWithoutIntent ? self.start : intent
+        return (try? engine.beginCopy { _ in }).map { ($0.start, EngineSnapshotSource($0)) }
     }
 }

@@ -2,6 +2,7 @@ import DqliteEngine
 import DqliteLog
 import DqliteNode
 import DqliteRaft
+import LogSimulation
 
 /// The engine's interface to Raft and the log.
 extension EngineDatabase: Replicator {
@@ -26,29 +27,27 @@ extension EngineDatabase: Replicator {
 
     func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
         let waits = self.cluster.defect != .pagesBeforeIntent
-        try self.saveCheckpoint(waits: waits) { $0.begin(through: index, digest: digest) }
+        try self.saveCheckpoint(of: database, waits: waits) { $0.begin(through: index, digest: digest) }
     }
 
     func endCheckpoint(
         of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64
     ) throws(ReplicationFailure) {
-        try self.saveCheckpoint { $0.end(at: index, needsFile: needsFile, digest: digest) }
+        try self.saveCheckpoint(of: database) { $0.end(at: index, needsFile: needsFile, digest: digest) }
     }
 
     private func saveCheckpoint(
-        waits: Bool = true, _ change: (inout CheckpointProgress) -> Void
+        of database: String, waits: Bool = true, _ change: @escaping (inout CheckpointProgress) -> Void
     ) throws(ReplicationFailure) {
         guard !self.isClosed, let fiber = self.fiber, fiber.isRunning else { throw .failed("the process is exiting") }
-        var checkpoint = self.checkpoint
-        change(&checkpoint)
-        let wanted = checkpoint
         let result: Result<Void, ReplicationFailure>? = fiber.wait { done in
             self.node.offers.append(
                 LogOffer { log, ticket throws(LogError) in
-                    try log.saveCheckpoint(of: DatabaseFiles.database, wanted, ticket: ticket)
+                    var checkpoint = log.checkpoint(of: database)
+                    change(&checkpoint)
+                    return try log.saveCheckpoint(of: database, checkpoint, ticket: ticket)
                 } then: {
                     guard self.fiber === fiber else { return }
-                    self.checkpoint = wanted
                     if waits { done(.success(())) }
                 } rejected: {
                     if waits { done(.failure(.noSpace("the log"))) }
@@ -57,6 +56,13 @@ extension EngineDatabase: Replicator {
         }
         guard let result else { throw .failed("the process is exiting") }
         try result.get()
+    }
+
+    func removed(_ database: String) {
+        guard !self.isClosed else { return }
+        self.cluster.checks.count("files removed")
+        try? self.host.files.disk.remove(database)
+        self.storage.log.deletedDatabase(database)
     }
 
     func release(through index: LogIndex) {

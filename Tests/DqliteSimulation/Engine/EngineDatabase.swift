@@ -17,7 +17,6 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     private(set) var engine: Engine?
     /// Incremented whenever the engine is opened or closed.
     private var generation = 0
-    var checkpoint: CheckpointProgress
     private var applier: Applier!
     private var isApplying = false
 
@@ -34,6 +33,8 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     private var hasFailed = false
     /// The damage that the engine has found and Raft does not know yet.
     private var damage: String?
+    /// Whether the engine has found the disk full, and Raft does not know yet.
+    private var lacksSpace = false
     private var scan = Engine.Scan()
     /// The index up to which the file no longer needs the log, or `nil` after the node has reported it to Raft.
     var released: LogIndex?
@@ -43,16 +44,19 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     /// Requests whose results are not processed yet.
     var completedRequests: [SessionRun.CompletedRequest] = []
     var idleSessions: [EngineSession] = []
+    /// The running requests of tenants, in the order in which they began.
+    var calls: [TenantCall] = []
+    /// The hash of each database at its last check.
+    var checkedHashes: [String: UInt64] = [:]
 
-    /// Opens the database with the contents of the disk.
-    init(_ host: Host, checkpoint: CheckpointProgress, log: NodeLog, in cluster: Cluster) throws {
+    /// Opens the databases with the contents of the disk.
+    init(_ host: Host, log: NodeLog, in cluster: Cluster) throws {
         self.host = host
         self.number = host.id
         self.cluster = cluster
         self.storage = log
-        self.checkpoint = checkpoint
         // Only committed pages are written to the file, so all entries up to the intent are committed.
-        let applied = min(max(checkpoint.intent, log.firstIndex.previous), log.lastIndex)
+        let applied = min(max(log.log.newestIntent, log.firstIndex.previous), log.lastIndex)
         self.applier = Applier(
             applied: applied, servingChanged: { _ in },
             failed: { [unowned self] reason in
@@ -71,10 +75,11 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     /// The engine's current time.
     private var instant: MonotonicInstant { MonotonicInstant(.microseconds(self.cluster.now.microseconds)) }
 
-    /// Creates an engine from the file, and applies the log's entries up to `applied`.
+    /// Creates an engine from the files, and applies the log's entries up to `applied`.
     private func makeEngine(applied: LogIndex) throws -> Engine {
-        try self.host.directory.write(try self.host.files.content())
-        if self.host.hasUnreadableDatabase { self.host.directory.makeUnreadable(self.host.directory.database) }
+        let directory = self.host.directory
+        try directory.write(self.host.files)
+        for name in self.host.unreadableDatabases { directory.makeUnreadable(directory.database(name)) }
         let plan = self.cluster.plan
         var configuration = EngineConfiguration(directory: self.host.directory.databases)
         configuration.time = { [unowned self] in self.instant }
@@ -87,7 +92,10 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         if let pages = plan.partPages {
             (configuration.partPages, configuration.memoryPages, configuration.usesParts) = (pages, pages, { true })
         }
-        configuration.freeSpace = { _ in nil }
+        configuration.freeSpace = { [unowned self] _ in self.host.freeSpace }
+        configuration.lacksSpace = { [unowned self] in self.lacksSpace = true }
+        configuration.newSchemaVersion = { [unowned self] in Int32(1 + self.cluster.random.below(1 << 30)) }
+        if self.cluster.seed.isMultiple(of: 5) { configuration.maximumIdleDatabases = 1 }
         configuration.checkpointPages = plan.checkpointPages
         configuration.checkpointIdleLimit = .microseconds((plan.checkpointInterval ?? .seconds(1)).microseconds)
         if self.cluster.seed.isMultiple(of: 3) { configuration.maximumReceiptMemory = 1024 }
@@ -96,12 +104,12 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         #if PlantedDefects
             configuration.defects = self.cluster.defect?.ofEngine ?? []
         #endif
-        var position = self.checkpoint
-        if self.cluster.defect == .opensBeforeIntent { position.intent = position.done }
-        let engine = try Engine(
-            configuration: configuration, replicator: self,
-            checkpoints: self.checkpoint.intent > .zero ? [DatabaseKey(DatabaseFiles.database): position] : [:]
-        ) { [unowned self] event in
+        var checkpoints = self.storage.log.checkpoints
+        if self.cluster.defect == .opensBeforeIntent {
+            for (key, progress) in checkpoints { checkpoints[key]?.intent = progress.done }
+        }
+        let engine = try Engine(configuration: configuration, replicator: self, checkpoints: checkpoints) {
+            [unowned self] event in
             switch event {
             case .failed: self.hasFailed = true
             case .damaged(_, let problem): self.damage = problem
@@ -145,7 +153,9 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     func pump() {
         if self.hasFailed { self.node.fail("the engine has failed") }
         if let problem = self.damage.take() { self.node.foundDamage(problem) }
+        if exchange(&self.lacksSpace, with: false) { self.node.handle(.diskIsFull) }
         self.handleCompletedRequests()
+        self.handleCompletedCalls()
         guard let engine = self.engine, self.node.isAlive else { return }
         if let released = self.released.take() { self.node.handle(.release(released)) }
         for threads in [EngineThreads.lanes, .readers] {
@@ -236,12 +246,13 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     private func forgetRuns() {
         self.runs = [:]
         self.completedRequests = []
+        for call in exchange(&self.calls, with: []) { call.ended(nil) }
     }
 
     func install(_ snapshot: DatabaseFiles.Snapshot) throws {
-        self.checkpoint = snapshot.checkpoint
         self.isClosed = false
-        self.host.hasUnreadableDatabase = false
+        self.host.unreadableDatabases = []
+        self.checkedHashes = [:]
         let index = snapshot.metadata.index
         self.applier.use(try self.makeEngine(applied: index), applied: index)
     }

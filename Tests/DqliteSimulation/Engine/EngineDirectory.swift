@@ -1,6 +1,6 @@
 import Foundation
 
-/// A real directory for the engine's file. While a simulated process runs, the file has the same contents as the
+/// A real directory for the engine's files. While a simulated process runs, they have the same contents as the
 /// simulated disk.
 final class EngineDirectory {
     let path: String
@@ -31,19 +31,27 @@ final class EngineDirectory {
 
     var databases: String { self.path + "/databases" }
     var checksumDirectory: String { self.path + "/checksums" }
-    var database: String { "\(self.databases)/\(DatabaseFiles.database)" }
-    /// The file in which the engine caches checksums. The simulated disk has no copy, because it is never synced.
-    var checksums: String { "\(self.checksumDirectory)/\(DatabaseFiles.database)" }
+    func database(_ name: String) -> String { "\(self.databases)/\(name)" }
+    /// Returns the file in which the engine caches checksums. The simulated disk has no copy, because it is never
+    /// synced.
+    func checksums(_ name: String) -> String { "\(self.checksumDirectory)/\(name)" }
 
-    var checksumContent: [UInt8]? { FileManager.default.contents(atPath: self.checksums).map { Array($0) } }
+    func checksumContent(_ name: String) -> [UInt8]? {
+        FileManager.default.contents(atPath: self.checksums(name)).map { Array($0) }
+    }
 
-    /// Writes the contents of the simulated disk to the file before a process starts.
-    ///
-    /// - Parameter content: The contents. If they are `nil` or empty, the file is removed.
-    func write(_ content: [UInt8]?) throws {
+    /// Returns the database whose file is open as `descriptor`, or `nil` if the file has lost its name.
+    func name(of descriptor: CInt) -> String? {
+        var (open, named) = (stat(), stat())
+        guard fstat(descriptor, &open) == 0 else { return nil }
+        return DatabaseFiles.databases.first { stat(self.database($0), &named) == 0 && named.st_ino == open.st_ino }
+    }
+
+    /// Writes the contents of the simulated disk to the files before an engine opens them.
+    func write(_ files: DatabaseFiles) throws {
+        try? FileManager.default.removeItem(atPath: self.databases)
         try FileManager.default.createDirectory(atPath: self.databases, withIntermediateDirectories: true)
-        try? FileManager.default.removeItem(atPath: self.database)
-        if let content, !content.isEmpty { try Data(content).write(to: URL(filePath: self.database)) }
+        for name in DatabaseFiles.databases { self.overwrite(self.database(name), with: try files.content(of: name)) }
     }
 
     func removeFiles() { try? FileManager.default.removeItem(atPath: self.path) }

@@ -18,14 +18,19 @@ final class ResponseCollector: ResponseSink, @unchecked Sendable {
     private var part: [UInt8] = []
     private var rows: [[Value]] = []
     private let ended: (Result<[[Value]], EngineError>) -> Void
+    /// Called when the result pauses after a few rows, or `nil` if it never does.
+    private let paused: (() -> Void)?
 
-    init(_ ended: @escaping (Result<[[Value]], EngineError>) -> Void) { self.ended = ended }
+    init(paused: (() -> Void)? = nil, ended: @escaping (Result<[[Value]], EngineError>) -> Void) {
+        self.paused = paused
+        self.ended = ended
+    }
 
     func result(_ response: ResultResponse) { self.ended(.success([])) }
     func statement(_ response: StatementResponse) { self.ended(.success([])) }
     func empty() { self.ended(.success([])) }
     func failure(_ error: EngineError) { self.ended(.failure(error)) }
-    var partLimit: Int { .max }
+    var partLimit: Int { self.paused == nil ? .max : 256 }
     func discardPart() { self.part = [] }
     func blocked(bytesNeeded: Int) {}
 
@@ -48,7 +53,7 @@ final class ResponseCollector: ResponseSink, @unchecked Sendable {
         for start in stride(from: 0, to: response.values.count, by: width) {
             self.rows.append(Array(response.values[start..<start + width]))
         }
-        if !more { self.ended(.success(self.rows)) }
-        return true
+        if more { self.paused?() } else { self.ended(.success(self.rows)) }
+        return self.paused == nil
     }
 }

@@ -1,6 +1,7 @@
 import DqliteLog
 import DqliteNode
 import DqliteRaft
+import NIOCore
 
 /// Checkpoints: record the intent, write the pages, sync the file, record that the checkpoint is done, and truncate the
 /// log (rules 2, 22, and 23).
@@ -84,7 +85,9 @@ extension ModelDatabase {
 
     // MARK: Snapshots
 
-    func beginSnapshot() -> (any SnapshotReader)? { ModelSnapshotSource(of: self) }
+    func beginSnapshot() -> (start: LogIndex, source: any SnapshotSource)? {
+        (self.checkpoint.done, ModelSnapshotSource(of: self))
+    }
 
     func prepareForInstall() {
         self.isCheckpointing = false
@@ -94,32 +97,40 @@ extension ModelDatabase {
 
     func install(_ snapshot: DatabaseFiles.Snapshot) throws {
         let pages = Page.pages(try self.files.content() ?? [])
-        self.checkpoint = snapshot.checkpoint
+        self.checkpoint = self.node.storage.log.checkpoint()
         self.view = View(pages: pages, applied: snapshot.metadata.index, opensAt: snapshot.intent)
         self.inbox.removeAll { $0.entry.map { $0.index <= snapshot.metadata.index } ?? false }
     }
 }
 
 /// Reads a model's file for a snapshot.
-private final class ModelSnapshotSource: SnapshotReader {
+///
+/// `@unchecked Sendable`: A simulation runs one event at a time.
+private final class ModelSnapshotSource: SnapshotSource, @unchecked Sendable {
     private let database: ModelDatabase
-    private var next = 0
-    let start: LogIndex
+    /// The position in the file, or `nil` before the first piece.
+    private var offset: Int?
+    private var intent: LogIndex?
 
-    init(of database: ModelDatabase) {
-        self.database = database
-        self.start = database.checkpoint.done
-    }
+    init(of database: ModelDatabase) { self.database = database }
 
-    var isComplete: Bool { self.next == self.database.shape.pageCount }
+    var size: Int { self.database.shape.pageCount * Page.size }
 
-    func read() throws -> [UInt8] {
-        let pages = self.next..<min(self.next + 5, self.database.shape.pageCount)
-        self.next = pages.upperBound
-        return try self.database.files.read(pages.lowerBound * Page.size..<pages.upperBound * Page.size)
-    }
-
-    func end() -> LogIndex {
-        self.database.cluster.defect == .snapshotWithoutIntent ? self.start : self.database.checkpoint.intent
+    func next(maximumSize: Int) throws(SnapshotError) -> SnapshotPiece {
+        if let intent = self.intent { return .end(newestIntent: intent) }
+        guard let offset = self.offset else {
+            self.offset = 0
+            return .file(name: DatabaseFiles.database, size: self.size)
+        }
+        guard offset < self.size else {
+            self.intent = self.database.checkpoint.intent
+            return .fileEnd(intent: self.database.checkpoint.intent)
+        }
+        let range = offset..<min(offset + maximumSize, self.size)
+        self.offset = range.upperBound
+        guard let bytes = try? self.database.files.read(range) else {
+            throw SnapshotError(.engine, "cannot read the database")
+        }
+        return .bytes(ByteBuffer(bytes: bytes))
     }
 }

@@ -41,7 +41,6 @@ final class ModelDatabase: NodeDatabase, @unchecked Sendable {
     var plan: Plan { self.node.plan }
     var applied: LogIndex { self.view.applied }
     var isOpen: Bool { self.view.isOpen }
-    var pageSize: Int { Page.size }
     var chunkSize: Int { 5 * Page.size }
 
     func check() { if self.view.isOpen { self.cluster.checks.opened(self.view, on: self.node.id) } }
