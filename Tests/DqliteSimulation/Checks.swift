@@ -29,6 +29,9 @@ struct Checks {
     private var written: [Position: (entry: Entry, previousTerm: Term)] = [:]
     /// The committed entries from index 1 on, each with the term in which a node first committed it.
     private var committed: [(entry: Entry, term: Term)] = []
+    /// Whether the newest committed configuration promises two copies of each entry.
+    private var promisesTwoCopies = false
+    var copies = DurableCopies()
     /// The model database at the start, and after each committed entry.
     private var states: [State]
     /// The expected database files of the real engine, or `nil` if the nodes run a model of the engine.
@@ -95,8 +98,10 @@ struct Checks {
         }
     }
 
-    /// Checks state machine safety: all nodes commit the same entry at an index.
-    mutating func committed(_ entries: [Entry], on id: NodeID, term: Term) {
+    /// Checks state machine safety: all nodes commit the same entry at an index. In a cluster of three or more, also
+    /// checks that each entry is on two disks.
+    mutating func committed(_ entries: [Entry], on raft: Raft) {
+        let id = raft.id
         for entry in entries {
             if entry.index <= self.committedIndex {
                 if self.committed[Int(entry.index.rawValue) - 1].entry != entry {
@@ -107,7 +112,10 @@ struct Checks {
             guard entry.index == self.committedIndex.next else {
                 return self.report("node \(id) committed entry \(entry.index) before entry \(self.committedIndex.next)")
             }
-            self.append(entry, term: term)
+            if self.promisesTwoCopies, raft.configuration.promisesTwoCopies, self.copies.count(of: entry) < 2 {
+                self.report("node \(id) committed entry \(entry.index), which is not on two disks")
+            }
+            self.append(entry, term: raft.term)
         }
     }
 
@@ -118,15 +126,17 @@ struct Checks {
         self.count("entries")
         self.mix(entry.term.rawValue << 32 | entry.index.rawValue)
         self.committed.append((entry, term))
+        if entry.kind == .configuration {
+            self.count("membership changes")
+            self.promisesTwoCopies = (try? Configuration(decoding: entry.data))?.promisesTwoCopies ?? false
+        }
         if let isReadable = self.files?.apply(entry) {
             if !isReadable { self.report("entry \(entry.index) cannot be decoded") }
             self.mix(self.files?.hash ?? 0)
             if entry.isPart { self.count("parts") }
-            if entry.kind == .configuration { self.count("membership changes") }
             return
         }
         var state = self.states[self.states.count - 1]
-        if entry.kind == .configuration { self.count("membership changes") }
         if entry.kind == .command {
             let command = Command(entry.data)
             for (number, page) in command.pages {

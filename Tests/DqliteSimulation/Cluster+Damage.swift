@@ -7,9 +7,10 @@ import TestSupport
 /// The ways in which a file can be damaged.
 enum FileDamage: CaseIterable { case changed, shortened, deleted, swapped, older, unreadable }
 
-/// Damaged files and restored disks, on a minority of the voters.
+/// Damaged files and restored disks, as far as the cluster can repair them.
 extension Cluster {
     /// Returns `true` if the other voters are a majority with intact data, and can reach each other without `host`.
+    /// If the plan damages a majority, one such voter is enough.
     func maySpoil(_ host: Host) -> Bool {
         guard let raft = self.leader?.node?.core.raft, raft.configurationIndex <= raft.commitIndex,
             raft.configuration[host.id]?.address == host.address
@@ -20,7 +21,7 @@ extension Cluster {
             return other !== host && other.isIntact && server.role == .voter && server.directory == other.identity
                 && server.address == other.address && match >= raft.configurationIndex
         }
-        return intact > raft.configuration.servers.count / 2
+        return intact > (self.plan.storage.damagesMajority ? 0 : raft.configuration.servers.count / 2)
     }
 
     // MARK: Restored disks
@@ -78,6 +79,7 @@ extension Cluster {
         self.after(.milliseconds(10)...(.seconds(2))) { [unowned self] in
             guard self.injectsFaults, host.identity == identity, self.maySpoil(host) else { return }
             if self.random.once(in: 2) { self.crash(host, power: self.random.once(in: 2)) }
+            if self.hosts.contains(where: { $0 !== host && $0.isDamaged }) { self.checks.count("overlapping damages") }
             let damage = self.random.pick(FileDamage.allCases)
             if self.random.below(10) < self.plan.storage.logDamage {
                 self.damageLog(of: host, damage, older: log)

@@ -200,6 +200,7 @@ final class Node: @unchecked Sendable {
 
     /// Processes the pending work of Raft, the log, and the database until none is left.
     func pump() {
+        self.cluster.checks.copies.record(self.storage.log, of: self.id)
         while self.isAlive, !self.cluster.checks.hasViolation {
             self.connections?.run()
             self.handle(.applied(self.database.applied))
@@ -225,7 +226,7 @@ final class Node: @unchecked Sendable {
         self.pumpStorage()
         let entries = work.items.compactMap(\.entry)
         if let last = entries.last {
-            self.cluster.checks.committed(entries, on: self.id, term: self.core.raft.term)
+            self.cluster.checks.committed(entries, on: self.core.raft)
             self.delivered = last.index
         }
         for item in work.items { self.database.add(item) }

@@ -39,8 +39,10 @@ package struct Plan: Sendable {
         package var failureInterval: VirtualTime? = .seconds(40)
         /// The time between faults that temporarily fill a disk.
         package var fullInterval: VirtualTime? = .seconds(40)
-        /// The time between faults that damage a file. A majority of the voters always stays intact.
+        /// The time between faults that damage a file.
         package var damageInterval: VirtualTime?
+        /// Whether only one voter stays intact, instead of a majority. See ``Plan/damageMajority()``.
+        fileprivate(set) var damagesMajority = false
         /// The average number of damaged files in ten that belong to the log. The others belong to the database.
         package var logDamage = 5
     }
@@ -255,6 +257,16 @@ extension Plan {
         self.hasLastingFault = random.once(in: 2)
         self.tenants = random.pick([0, 2, 2, 3])
         self.tenantPause = .milliseconds(1)...(.milliseconds(random.pick([100, 400, 1000])))
+        if self.storage.damageInterval != nil, random.once(in: 3) { self.damageMajority() }
+    }
+
+    /// Lets the databases of all voters but one be damaged at the same time. The cluster can repair that only if all
+    /// logs are intact, and if the intact voter needs no snapshot from a damaged one.
+    package mutating func damageMajority() {
+        self.storage.damagesMajority = true
+        self.storage.logDamage = 0
+        (self.crashes.lostDiskInterval, self.crashes.restoredDiskInterval, self.changeInterval) = (nil, nil, nil)
+        (self.memberTimeout, self.log.maximumLogSize) = (.seconds(600), 1 << 30)
     }
 
     /// Returns the same plan for the real engine, with larger size limits because its pages are larger.
