@@ -45,14 +45,21 @@ package enum Defect: String, CaseIterable, Sendable {
     case trustsReadOnly
     /// The engine trusts its files, without comparing checksums and digests (rule 44).
     case skipsVerification
+    /// The pager keeps pages of an entry that lie beyond the end of a file which is newer and smaller (rule 25).
+    case keepsPagesBeyondSize
+    /// A snapshot leaves out databases that were deleted after its start (rule 25).
+    case omitsDeletedDatabases
 
     /// Defects that the model of the engine can have.
-    package static let ofModels = Self.allCases.filter { $0 != .trustsReadOnly && $0 != .skipsVerification }
+    package static let ofModels = Self.allCases.filter {
+        ![.trustsReadOnly, .skipsVerification, .keepsPagesBeyondSize, .omitsDeletedDatabases].contains($0)
+    }
 
     /// Defects that the simulator also finds quickly if the nodes run the real engine.
     package static let ofDatabases: [Defect] = [
         .respondsBeforeCommit, .overlayBeforeOwnEntry, .opensBeforeIntent, .doneBeforeSync, .releasesTooMuch,
-        .snapshotWithoutIntent, .snapshotWithoutRecord, .trustsReadOnly, .skipsVerification,
+        .snapshotWithoutIntent, .snapshotWithoutRecord, .trustsReadOnly, .skipsVerification, .keepsPagesBeyondSize,
+        .omitsDeletedDatabases,
     ]
 }
 

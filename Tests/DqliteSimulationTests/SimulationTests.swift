@@ -97,6 +97,35 @@ import Testing
         }
     }
 
+    @Test func databasesChangeTheirSizeWhileNodesNeedSnapshots() async {
+        let result = await onOwnThread {
+            var trial = Trial(seed: 1, plan: Defect.omitsDeletedDatabases.plan(seed: 1).withEngine())
+            return trial.run()
+        }
+        #expect(result.violation == nil, "\(result.nodes.joined(separator: "\n"))")
+        for event in ["grown", "updated", "shrunk", "vacuumed", "replaced", "deleted"].map({ "databases \($0)" })
+            + ["files removed", "local reads of tenants", "snapshots with newer files"]
+        {
+            #expect(result.counts[event, default: 0] > 0, "no \(event)")
+        }
+    }
+
+    @Test func entriesStayOnTwoDisksWhileTwoNodesAreDamaged() async {
+        let result = await onOwnThread {
+            var plan = Plan()
+            plan.disableFaults()
+            (plan.extraNodes, plan.tenants, plan.duration) = (0, 2, .seconds(8))
+            plan.thinkTime = .milliseconds(50)...(.milliseconds(300))
+            (plan.checkpointInterval, plan.storage.damageInterval) = (.milliseconds(100), .milliseconds(100))
+            plan.damageMajority()
+            var trial = Trial(seed: 1, plan: plan.withEngine())
+            return trial.run()
+        }
+        #expect(result.violation == nil, "\(result.nodes.joined(separator: "\n"))")
+        #expect(result.counts["overlapping damages", default: 0] > 0)
+        #expect(result.counts["damaged databases replaced", default: 0] > 1)
+    }
+
     @Test func majorityMakesProgressDespiteLastingFaults() async {
         let results = await onOwnThread {
             (1...6 as ClosedRange<UInt64>).map { seed in
