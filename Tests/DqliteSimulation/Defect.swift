@@ -72,6 +72,8 @@ package enum Defect: String, CaseIterable, Sendable {
             case .respondsBeforeCommit: .respondsBeforeCommit
             case .trustsReadOnly: .trustsReadOnly
             case .skipsVerification: .skipsVerification
+            case .keepsPagesBeyondSize: .keepsPagesBeyondSize
+            case .omitsDeletedDatabases: .omitsDeletedDatabases
             default: []
             }
         }
