@@ -16,7 +16,7 @@ extension Raft {
 
     /// The healthy voter that could take over from this leader now, or `nil` if there is none.
     public var healthySuccessor: NodeID? {
-        self.leadership?.peers.filter { self.configuration.isVoter($0.id) && $0.isHealthy && self.keepsUp($0) }
+        self.leadership?.peers.filter { self.configuration.isVoter($0.id) && $0.mayLead && self.keepsUp($0) }
             .max { $0.match < $1.match }?.id
     }
 

@@ -80,7 +80,7 @@ extension Member {
     private func compareCopies() async -> Round {
         let configuration = self.driver.view.configuration
         let others = configuration.servers.filter { $0.id != self.id && $0.role != .spare }
-        guard self.isMember, !others.isEmpty else { return Round() }
+        guard self.isMember, !others.isEmpty else { return Round(isAccepted: self.isMember) }
         let own = self.copy(at: self.driver.applier.applied)
         guard own.index != 0 else { return Round() }
         let addresses = others.map { self.transport.address(of: $0.id) ?? $0.address }
