@@ -20,10 +20,18 @@ static void change(sqlite3 *writer) {
     const char *rows = "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM c WHERE i<%u)"
                        " INSERT INTO t SELECT randomblob(3000) FROM c";
     switch (below(6)) {
-    case 0: OK(run(writer, rows, 30 + below(100))); break;
-    case 1: OK(run(writer, "DELETE FROM t WHERE rowid>%u; VACUUM", 1 + below(3))); break;
-    case 2: OK(run(writer, "PRAGMA user_version=%u", 1 + below(1000000))); break;     // only page 1
-    default: OK(run(writer, "UPDATE t SET a=randomblob(3000) WHERE rowid%%3=1")); break; // without page 1
+    case 0:
+        OK(run(writer, rows, 30 + below(100)));
+        break;
+    case 1:
+        OK(run(writer, "DELETE FROM t WHERE rowid>%u; VACUUM", 1 + below(3)));
+        break;
+    case 2:
+        OK(run(writer, "PRAGMA user_version=%u", 1 + below(1000000)));
+        break; // only page 1
+    default:
+        OK(run(writer, "UPDATE t SET a=randomblob(3000) WHERE rowid%%3=1"));
+        break; // without page 1
     }
 }
 

@@ -50,9 +50,9 @@ static void step(load *l) {
     r->expected = turn % 2 == RP_OVERLAY ? l->written : l->committed;
     commit(l);
     l->committed = l->written++;
-    OK(run(
-        l->writer, "BEGIN; UPDATE t SET n=n+1 WHERE id=%u; UPDATE t SET a=randomblob(3000) WHERE id%%40=%u; COMMIT",
-        1 + below(ROWS), below(40)));
+    OK(
+        run(l->writer, "BEGIN; UPDATE t SET n=n+1 WHERE id=%u; UPDATE t SET a=randomblob(3000) WHERE id%%40=%u; COMMIT",
+            1 + below(ROWS), below(40)));
     l->in_flight = rp_cut(l->database);
 }
 
@@ -63,11 +63,12 @@ int pager_steady(const char *directory, unsigned seed, int checkpoints) {
     open_when_free(path, NULL, &l.database);
     OK(rp_overlay_begin(l.database, 1));
     OK(rp_connection_open(l.database, RP_OVERLAY, &l.writer));
-    OK(run(
-        l.writer,
-        "CREATE TABLE t(id INTEGER PRIMARY KEY, n, a); CREATE TABLE large AS SELECT zeroblob(2000000);"
-        "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM c WHERE i<%d)"
-        " INSERT INTO t SELECT i, 0, randomblob(3000) FROM c", ROWS));
+    OK(
+        run(l.writer,
+            "CREATE TABLE t(id INTEGER PRIMARY KEY, n, a); CREATE TABLE large AS SELECT zeroblob(2000000);"
+            "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM c WHERE i<%d)"
+            " INSERT INTO t SELECT i, 0, randomblob(3000) FROM c",
+            ROWS));
     l.in_flight = rp_cut(l.database);
     commit(&l);
     checkpoint_all(l.database);
