@@ -23,6 +23,13 @@ struct TransactionSplitter {
         statement.keyword == "ROLLBACK" && !SQLScanner.tokens(of: statement.text).contains("to")
     }
 
+    /// Returns whether the author of a statement expects a transaction to be open after it, or `nil` if the statement
+    /// does not change this. Other databases begin a transaction with START.
+    static func isOpen(after statement: ScriptStatement) -> Bool? {
+        if ["BEGIN", "START", "SAVEPOINT"].contains(statement.keyword) { return true }
+        return ["COMMIT", "END"].contains(statement.keyword) || self.rollsBack(statement) ? false : nil
+    }
+
     /// Records a statement that has not failed.
     mutating func note(_ statement: ScriptStatement) {
         switch statement.keyword {

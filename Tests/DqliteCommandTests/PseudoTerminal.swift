@@ -53,6 +53,12 @@
             }
         }
 
+        /// Waits for some output, and then for the next prompt.
+        func prompt(after pattern: Regex<Substring>) async throws -> String {
+            try await self.wait { $0.contains(pattern) }
+            return try await self.prompt()
+        }
+
         /// Types keys that end the shell, and returns its exit status.
         func leave(with keys: String) async throws -> CInt {
             let process = try #require(self.process)

@@ -1,5 +1,7 @@
 #if os(Linux)
     import Foundation
+    import NodeProcess
+    import TestSupport
     import Testing
 
     /// Runs `dqlite sql` in a terminal.
@@ -37,7 +39,7 @@
                 #expect(try await shell.enter("BEGIN;") == "shop*> ")
                 #expect(try await shell.enter("SELECT x;") == "Error: no such column: x\nshop*> ")
                 let conflict = try await shell.enter("INSERT OR ROLLBACK INTO item VALUES (1, 2);")
-                #expect(conflict.hasSuffix("\nThe transaction has ended.\nshop> "))
+                #expect(conflict.contains("\nThe transaction has ended.\n") && conflict.hasSuffix("\nshop> "))
                 // The count below shows that the rest of a pasted transaction has not run.
                 try await shell.enter("BEGIN;")
                 shell.type("INSERT OR ROLLBACK INTO item VALUES (1, 2);\nDELETE FROM item;\nCOMMIT;\n")
@@ -60,6 +62,59 @@
                 try await shell.enter("DELETE FROM item")
                 #expect(try await shell.leave(with: "\u{4}") == 1)
                 #expect(try await node.sql("SELECT count(*) AS n FROM item").output == "n\n2\n")
+            }
+        }
+
+        private static let rows = "CREATE TABLE item (id); INSERT INTO item VALUES (1)"
+
+        /// Pastes the start of a transaction that fails. The rest follows immediately, and then again line by line, as
+        /// over a slow connection.
+        private func expectNothingRuns(after start: String, in shell: PseudoTerminal) async throws {
+            shell.type(start + "\nDELETE FROM item;\nSELECT 'half' || 'way';\n")
+            let output = try await shell.prompt(after: /halfway|dropped/)
+            #expect(output.contains("dropped"), "\(start)")
+            #expect(try await shell.enter("DELETE FROM item;").contains("did not run"), "\(start)")
+            #expect(try await shell.enter("ROLLBACK;") == "shop> ", "\(start)")
+            #expect(try await shell.enter("UPDATE item SET id = 1 RETURNING id;") == "id\n--\n1\nshop> ", "\(start)")
+        }
+
+        @Test(arguments: [true, false])
+        func inputOfFailedTransactionNeverRuns(hasEditor: Bool) async throws {
+            try await Node.with { node in
+                _ = try await node.sql(Self.rows)
+                let shell = try PseudoTerminal(node, hasEditor: hasEditor)
+                try await shell.prompt()
+                for start in ["START TRANSACTION;", "BEGIN WORK;", "SELECT x; BEGIN;", "SELECT x;\nSAVEPOINT a;"] {
+                    try await self.expectNothingRuns(after: start, in: shell)
+                }
+
+                let other = try PseudoTerminal(node, hasEditor: hasEditor)
+                try await other.prompt()
+                try await other.enter("BEGIN IMMEDIATE;")
+                try await shell.enter("PRAGMA busy_timeout = 1;")
+                #expect(try await shell.enter("BEGIN IMMEDIATE;").contains("database is locked"))
+                try await other.enter("ROLLBACK;")
+                #expect(try await shell.enter("DELETE FROM item;").contains("did not run"))
+                #expect(try await shell.enter("COMMIT;").contains("nothing was committed"))
+                #expect(try await shell.enter("DELETE FROM item RETURNING id;") == "id\n--\n1\nshop> ")
+            }
+        }
+
+        @Test func inputOfTransactionNeverRunsInNextSession() async throws {
+            try await Node.with { home in
+                let node = Node(folder: home.folder, address: "127.0.0.1:\(LoopbackPort.unassigned())")
+                let arguments = ["node", "--id", "1", "--address", node.address, "--data-dir", node.folder + "/other"]
+                func start() throws -> ServerProcess {
+                    try ServerProcess(URL(filePath: Node.program), arguments, errors: URL(filePath: "/dev/null"))
+                }
+                var server = try start()
+                defer { server.kill() }
+                _ = try await node.sql(Self.rows)
+                let shell = try PseudoTerminal(node, hasEditor: true)
+                try await shell.prompt()
+                server.kill()
+                server = try start()
+                try await self.expectNothingRuns(after: "BEGIN;", in: shell)
             }
         }
 

@@ -41,10 +41,15 @@ enum Keyboard {
         return read(self.interrupts.read, &bytes, 256) > 0
     }
 
-    /// Drops the input that the shell has not read yet, such as the rest of a pasted text, until it pauses.
-    static func discardPending() {
+    /// Returns input that the shell has not read yet, such as the rest of a pasted text. When the input pauses, drops
+    /// its unfinished line, and returns `nil`.
+    static func takePending() -> [UInt8]? {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
-        while poll(&input, 1, 100) > 0, input.revents == Int16(POLLIN), tcflush(STDIN_FILENO, TCIFLUSH) == 0 {}
+        var bytes = [UInt8](repeating: 0, count: 4096)
+        let count = poll(&input, 1, 100) > 0 && input.revents == Int16(POLLIN) ? read(STDIN_FILENO, &bytes, 4096) : 0
+        if count > 0 { return Array(bytes[..<count]) }
+        tcflush(STDIN_FILENO, TCIFLUSH)
+        return nil
     }
 
     /// Waits for the next byte of standard input, or for Ctrl-C.

@@ -19,6 +19,8 @@ actor ScriptRunner {
     private var batch = InsertBatch()
     /// Whether the input has contained a statement.
     private(set) var hasStatements = false
+    /// Whether the input has begun a transaction and not ended it, even if its statements failed or were skipped.
+    private(set) var expectsTransaction = false
 
     init(connection: DqliteConnection, database: String, formatter: CellFormatter, splitsTransactions: Bool) {
         self.connection = connection
@@ -59,6 +61,20 @@ actor ScriptRunner {
     /// Forgets the input that has not run.
     func discardInput() { (self.splitter, self.batch) = (StatementSplitter(), InsertBatch()) }
 
+    /// Continues the input for a transaction of an earlier session.
+    func expectTransaction() { self.expectsTransaction = true }
+
+    /// Reads the remaining input and more bytes without running them. Returns `true` if they contain a statement.
+    func skip(_ bytes: [UInt8]) -> Bool {
+        var hasSkipped = false
+        self.splitter.append(bytes)
+        while let statement = try? self.splitter.next() {
+            self.expectsTransaction = TransactionSplitter.isOpen(after: statement) ?? self.expectsTransaction
+            hasSkipped = true
+        }
+        return hasSkipped || self.splitter.isIncomplete
+    }
+
     /// Asks the node whether the transaction is still open, which is uncertain after an error or RELEASE.
     func checkTransaction() async throws(DqliteError) {
         guard self.isInTransaction else { return }
@@ -88,6 +104,7 @@ actor ScriptRunner {
 
     private func run(_ statement: ScriptStatement) async throws(ScriptFailure) {
         self.hasStatements = true
+        guard try self.admit(statement) else { return }
         // Outside of a transaction, each statement is a commit of its own.
         if self.isInTransaction, self.batch.add(statement) {
             if self.batch.isFull { try await self.sendBatch() }
@@ -99,12 +116,28 @@ actor ScriptRunner {
         self.transaction.note(statement)
         if statement.keyword == "RELEASE", self.transaction.begin?.keyword == "SAVEPOINT" {
             do { try await self.checkTransaction() } catch { throw ScriptFailure(error, at: statement.location) }
+            self.expectsTransaction = self.isInTransaction
         }
         guard self.splitsTransactions, self.transaction.needsSplit, let begin = self.transaction.begin else { return }
         try await self.sendBatch()
         try await self.send(ScriptStatement("COMMIT", line: statement.line))
         self.transaction.noteSplit(after: statement)
         try await self.send(begin)
+    }
+
+    /// Rejects a statement that was meant for a transaction that has failed, because it would be committed on its own.
+    ///
+    /// - Returns: `false` for the ROLLBACK of such a transaction, which has nothing to do.
+    private func admit(_ statement: ScriptStatement) throws(ScriptFailure) -> Bool {
+        let hasFailed = self.expectsTransaction && !self.isInTransaction
+        self.expectsTransaction = TransactionSplitter.isOpen(after: statement) ?? (hasFailed || self.isInTransaction)
+        let isCommand = statement.text.utf8.first == UInt8(ascii: ".")
+        guard hasFailed, !isCommand, !["BEGIN", "SELECT", "VALUES"].contains(statement.keyword) else { return true }
+        if TransactionSplitter.rollsBack(statement) { return false }
+        throw ScriptFailure(
+            self.expectsTransaction
+                ? "the statement did not run, because its transaction has failed"
+                : "the transaction has failed, so nothing was committed")
     }
 
     /// Rejects a statement whose success would be misleading.

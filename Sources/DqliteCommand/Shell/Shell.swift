@@ -7,6 +7,8 @@ struct Shell {
     private let editor = LineEditor()
     private var formatter: CellFormatter
     private var hasFailed = false
+    /// Whether the last session ended in the middle of the input for a transaction.
+    private var expectsTransaction = false
 
     init(_ command: SQLCommand) { (self.command, self.formatter) = (command, command.formatter) }
 
@@ -25,6 +27,7 @@ struct Shell {
     /// Reads and runs lines. Returns `true` when the user leaves, and `false` if the session is lost.
     private mutating func converse(with runner: ScriptRunner) async -> Bool {
         Keyboard.trapInterrupts()
+        if self.expectsTransaction { await runner.expectTransaction() }
         if await !runner.databaseExists() {
             StandardStreams.report("Warning: \(Terminal.safe(await runner.absence)); the first write creates it")
         }
@@ -53,11 +56,22 @@ struct Shell {
                 self.report(error)
                 self.formatter = await runner.formatter
                 guard line != nil else { return true }
-                let began = await runner.isInTransaction || wasInTransaction
+                var hasDropped = await runner.skip([])
                 let hasSession = await Self.recover(runner, from: error)
-                // The remaining statements of a pasted transaction would each be committed on their own.
-                let continues = await runner.isInTransaction && hasSession
-                if began, !continues { await StandardStreams.blocking { Keyboard.discardPending() } }
+                if await !runner.isInTransaction || !hasSession {
+                    // The remaining statements of a pasted transaction would each be committed on their own.
+                    while let bytes = await StandardStreams.blocking({ Keyboard.takePending() }) {
+                        if await runner.skip(bytes) { hasDropped = true }
+                    }
+                    self.expectsTransaction = await runner.expectsTransaction
+                } else {
+                    self.expectsTransaction = false
+                }
+                await runner.discardInput()
+                if hasDropped { StandardStreams.report("The input after the error was dropped.") }
+                if self.expectsTransaction {
+                    StandardStreams.report("No transaction is open. Enter ROLLBACK or BEGIN before you write again.")
+                }
                 if !hasSession { return false }
             }
             if line == nil { return true }
@@ -79,7 +93,6 @@ struct Shell {
         if let code = (error as? ScriptFailure)?.cause?.code, ![.sqlite, .cancelled, .rowTooLarge].contains(code) {
             return false
         }
-        await runner.discardInput()
         guard await runner.isInTransaction else { return true }
         do { try await runner.checkTransaction() } catch { return false }
         if await !runner.isInTransaction { StandardStreams.report("The transaction has ended.") }
