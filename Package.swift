@@ -72,6 +72,7 @@ let package = Package(
             dependencies: [
                 "DqliteMembership", "DqliteThreads", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOEmbedded", package: "swift-nio", condition: withTLS),
                 .product(name: "NIOSSL", package: "swift-nio-ssl", condition: withTLS),
                 .product(name: "NIOTLS", package: "swift-nio", condition: withTLS),
             ],

@@ -11,7 +11,9 @@ import Testing
         "DqliteMembership": [],
         "DqliteRaft": [],
         "DqliteThreads": [],
-        "DqliteTransport": ["DqliteMembership", "DqliteThreads", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS"],
+        "DqliteTransport": [
+            "DqliteMembership", "DqliteThreads", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
+        ],
         "DqliteCertificates": [
             "Crypto", "DqliteMembership", "DqliteTransport", "Foundation", "FoundationEssentials", "SwiftASN1", "X509",
         ],

@@ -86,7 +86,7 @@ public final class DqliteNode: Service {
     private func serve() async throws {
         try self.configuration.validate()
         if let security = self.configuration.security {
-            try await Self.blocking { try security.load(self.configuration) }
+            try await Self.blocking { try security.load() }
         }
         self.logMemoryLimits()
         if self.hasLowerLimits {

@@ -1,3 +1,4 @@
+import DqliteMembership
 import DqliteProtocol
 import DqliteTransport
 import Logging
@@ -12,6 +13,13 @@ final class NodeSecurity: Sendable, CustomReflectable {
     let credentials: TLSCredentials
     let mode: DqliteNodeConfiguration.TLSMode
     private let permissionsFile: String?
+    private let hasSecret: Bool
+    /// Whether the node cannot start without the mark in its certificate.
+    private let needsMark: Bool
+    /// The host of this node, and those by which it finds its cluster.
+    private let hosts: (own: [String], seeds: [String])
+    /// The hosts of which clients expect one in the certificate, because an earlier certificate had them.
+    private let expectedHosts = Mutex<[String]>([])
     private let files = SmallFile.Cache()
     private let permissions = Mutex(Permissions())
     /// Why the node does not use the current content of its files.
@@ -22,6 +30,10 @@ final class NodeSecurity: Sendable, CustomReflectable {
         guard let tls = configuration.tls else { return nil }
         self.credentials = TLSCredentials(tls, peerProtocol: ClientHello.peerProtocol(from: configuration.ownAddress))
         (self.mode, self.permissionsFile) = (configuration.tlsMode, configuration.permissionsFile)
+        self.hasSecret = configuration.secret != nil
+        self.needsMark = configuration.requiresTLS && configuration.secret == nil && !configuration.seeds.isEmpty
+        let address = configuration.advertisedAddress ?? configuration.address
+        self.hosts = ([address].compactMap(\.host), configuration.seeds.compactMap(\.host))
     }
 
     /// Whether a list says what each client may do.
@@ -32,42 +44,68 @@ final class NodeSecurity: Sendable, CustomReflectable {
     }
 
     /// Reads the files for the first time. Blocks on disk I/O.
-    func load(_ configuration: DqliteNodeConfiguration) throws(DqliteNodeError) {
-        let own: TLSCertificate
-        do { own = try self.credentials.reload().own } catch {
+    func load() throws(DqliteNodeError) {
+        let permissions = try self.readPermissions()
+        do { try self.credentials.reload { self.objection(to: $0, permissions) } } catch {
             throw DqliteNodeError(.invalidConfiguration, "\(error)")
         }
-        if !own.isNode, configuration.requiresTLS, configuration.secret == nil, !configuration.seeds.isEmpty {
-            throw DqliteNodeError(
-                .invalidConfiguration,
-                "the certificate \(own.label) is not marked as a node's, so the other nodes would reject it; add "
-                    + "OU=\(TLSCertificate.nodeUnit) to its subject, or set the same secret on all nodes "
-                    + "(--secret-file or DQLITE_SECRET)")
+        if let permissions { self.permissions.withLock { $0 = permissions } }
+        self.noteHosts()
+    }
+
+    /// Returns why the node could not start with a certificate, or why other nodes would no longer accept it.
+    private func objection(to own: TLSCertificate, _ permissions: Permissions?) -> String? {
+        guard !own.isNode else { return nil }
+        let reliesOnMark = self.mode == .require && !self.hasSecret && self.credentials.current?.own.isNode == true
+        if self.needsMark || reliesOnMark {
+            return "the certificate \(own.label) is not marked as a node's, so the other nodes would reject it; add "
+                + "OU=\(TLSCertificate.nodeUnit) to its subject, or set the same secret on all nodes "
+                + "(--secret-file or DQLITE_SECRET)"
         }
-        if let permissions = try self.readPermissions() { self.permissions.withLock { $0 = permissions } }
+        guard let path = self.permissionsFile, permissions?.right(of: own.name, for: nil) != .administer else {
+            return nil
+        }
+        return "\(path) must let every node administer, because their certificates lack "
+            + "OU=\(TLSCertificate.nodeUnit); add the line: \(own.label) administer"
     }
 
     private func readPermissions() throws(DqliteNodeError) -> Permissions? {
         guard let path = self.permissionsFile else { return nil }
         let permissions = try Permissions(lines: try TextFile.lines(of: path, from: self.files, isRepeated: true))
-        if let own = self.credentials.current?.own, !own.isNode,
-            permissions.right(of: own.name, for: nil) != .administer
-        {
-            throw DqliteNodeError(
-                .invalidConfiguration,
-                "\(path) must let every node administer, because their certificates lack "
-                    + "OU=\(TLSCertificate.nodeUnit); add the line: \(own.label) administer")
+        if let own = self.credentials.current?.own, let reason = self.objection(to: own, permissions) {
+            throw DqliteNodeError(.invalidConfiguration, reason)
         }
         return permissions
+    }
+
+    /// Records the hosts under which the current certificate serves clients, unless it lacks the expected ones.
+    private func noteHosts() {
+        guard let own = self.credentials.current?.own, self.hostWarning == nil else { return }
+        let valid = [self.hosts.own, self.hosts.seeds].map { $0.filter(own.isValid(forHost:)) }
+        self.expectedHosts.withLock { $0 = valid.first { !$0.isEmpty } ?? [] }
+    }
+
+    private var hostWarning: String? {
+        let expected = self.expectedHosts.withLock { $0 }
+        guard let own = self.credentials.current?.own, let host = expected.first,
+            !expected.contains(where: own.isValid(forHost:))
+        else { return nil }
+        return "the certificate \(own.label) is valid for \(own.hostList), but no longer for \(host)"
+    }
+
+    private var permissionsWarning: String? {
+        guard let path = self.permissionsFile, self.permissions.withLock({ $0.isEmpty }) else { return nil }
+        return "\(path) grants nothing, so only nodes have access"
     }
 
     /// Adds the state of the certificates to the report of the node.
     func describe(in report: inout NodeReport) {
         report.tlsMode = "\(self.mode)"
         report.certificateExpiry = UInt64(max(1, self.credentials.current?.firstToExpire.end ?? 0))
-        report.securityWarning = [self.expiryWarning, self.credentials.current?.distrust, self.problem.withLock { $0 }]
-            .compactMap(\.self)
-            .joined(separator: "; ")
+        report.securityWarning = [
+            self.expiryWarning, self.credentials.current?.distrust, self.hostWarning, self.permissionsWarning,
+            self.problem.withLock { $0 },
+        ].compactMap(\.self).joined(separator: "; ")
     }
 
     private var expiryWarning: String? {
@@ -83,9 +121,16 @@ final class NodeSecurity: Sendable, CustomReflectable {
         var context = self.credentials.current
         var last: (permissions: Permissions?, problem: String?)
         var warned: (text: String, time: ContinuousClock.Instant)?
-        if let reason = context?.distrust {
-            logger.warning("Other nodes will reject the certificate of this node", metadata: ["reason": "\(reason)"])
+        func warn(_ message: Logger.Message, _ reason: String?) {
+            if let reason { logger.warning(message, metadata: ["reason": "\(reason)"]) }
         }
+        func warnAboutCertificate() {
+            warn("Other nodes will reject the certificate of this node", self.credentials.current?.distrust)
+            warn("Clients may reject the certificate of this node", self.hostWarning)
+        }
+        func warnAboutPermissions() { warn("The list of permissions is empty", self.permissionsWarning) }
+        warnAboutCertificate()
+        warnAboutPermissions()
         while true {
             if let text = self.expiryWarning, text != warned?.text || warned?.time ?? .now < .now - Self.warningInterval
             {
@@ -101,11 +146,14 @@ final class NodeSecurity: Sendable, CustomReflectable {
             if let current = self.credentials.current, current !== context {
                 context = current
                 logger.notice("Loaded new certificates", metadata: ["certificate": "\(current.own.expiry)"])
+                self.noteHosts()
+                warnAboutCertificate()
             }
             if let permissions = reading.permissions, permissions == last.permissions,
                 self.permissions.withLock({ exchange(&$0, with: permissions) }) != permissions
             {
                 logger.notice("Loaded new permissions")
+                warnAboutPermissions()
             }
             if reading.problem == last.problem,
                 self.problem.withLock({ exchange(&$0, with: reading.problem) }) != reading.problem,
@@ -120,7 +168,8 @@ final class NodeSecurity: Sendable, CustomReflectable {
 
     private func read() -> (permissions: Permissions?, problem: String?) {
         var (permissions, problem): (Permissions?, String?)
-        do { try self.credentials.reload() } catch { problem = "\(error)" }
+        let current = self.permissions.withLock { $0 }
+        do { try self.credentials.reload { self.objection(to: $0, current) } } catch { problem = "\(error)" }
         do { permissions = try self.readPermissions() } catch { problem = "\(error)" }
         return (permissions, problem)
     }

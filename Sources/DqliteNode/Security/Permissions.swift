@@ -21,13 +21,18 @@ struct Permissions: Equatable, Sendable {
         var isPrefix = true
     }
 
+    private typealias Word = (text: Substring, isQuoted: Bool)
+
     private var grants: [[UInt8]: [Grant]] = [:]
 
     init() {}
 
+    var isEmpty: Bool { self.grants.isEmpty }
+
     init(lines: [TextFile.Line]) throws(DqliteNodeError) {
         for line in lines {
             let words = try Self.words(of: line)
+            if words.isEmpty { continue }
             let right: Right
             switch words.dropFirst().first?.text.lowercased() {
             case "read": right = .read
@@ -41,6 +46,11 @@ struct Permissions: Equatable, Sendable {
             guard !words[0].text.isEmpty, words[0].isQuoted || !words[0].text.contains("*") else {
                 throw line.error("the name of a client can neither be empty nor contain a wildcard")
             }
+            guard words[0].isQuoted || Self.isPlain(client: words[0].text) else {
+                throw line.error(
+                    "write only the name of the client, without CN=, a colon, or typographic quotes; if these belong "
+                        + "to the name, put it in straight quotes")
+            }
             let databases = words.dropFirst(2)
             guard databases.isEmpty == (right == .administer) else {
                 throw line.error(
@@ -48,7 +58,14 @@ struct Permissions: Equatable, Sendable {
                         ? "name the databases, or write * for all" : "administer applies to all databases; name none")
             }
             var grants = databases.isEmpty ? [Grant(right: right)] : []
-            for word in databases {
+            for (index, word) in zip(databases.indices, databases) {
+                guard !word.text.contains("/") else { throw line.error("the name of a database cannot contain /") }
+                guard word.isQuoted || Self.isPlain(database: word.text, isLast: index == words.count - 1) else {
+                    throw line.error(
+                        "word \(index + 1) does not look like a database; put a space and # before a remark, give each "
+                            + "right its own line, list databases instead of exceptions, or put the name in straight "
+                            + "quotes")
+                }
                 let isPrefix = !word.isQuoted && word.text.hasSuffix("*")
                 let name = word.text.dropLast(isPrefix ? 1 : 0)
                 guard word.isQuoted || !name.contains("*") else {
@@ -56,17 +73,42 @@ struct Permissions: Equatable, Sendable {
                 }
                 grants.append(Grant(right: right, database: Array(name.utf8), isPrefix: isPrefix))
             }
+            for wide in grants where wide.isPrefix {
+                guard !grants.contains(where: { $0 != wide && $0.database.starts(with: wide.database) }) else {
+                    throw line.error(
+                        "a * already includes another word of this line; the list has no exceptions, and a remark "
+                            + "begins with #")
+                }
+            }
             self.grants[Array(words[0].text.utf8), default: []] += grants
         }
     }
 
+    private static let typographicQuotes = "“”„‘’‚«»‹›`´"
+
+    private static func isPlain(client name: Substring) -> Bool {
+        !name.hasSuffix(":") && !name.drop(while: { $0 == "/" }).lowercased().hasPrefix("cn=")
+            && !name.contains(where: self.typographicQuotes.contains)
+    }
+
+    /// Returns `false` if the word may belong to a remark, an exception, or a second right. Taking it for a database
+    /// would grant the words after it.
+    private static func isPlain(database name: Substring, isLast: Bool) -> Bool {
+        let keywords = ["read", "write", "except", "excluding", "without", "but", "not", "no", "never", "deny"]
+        return !(name.first.map("-–—!^~%=:|\\".contains) ?? false) && !name.hasSuffix("--") && !name.hasSuffix(":")
+            && !name.contains { "#;()[]{}<>\"'".contains($0) || self.typographicQuotes.contains($0) }
+            && (isLast || !keywords.contains(name.lowercased()))
+    }
+
     /// Splits a line at spaces and commas that are not in quotes, and drops its comment.
-    private static func words(of line: TextFile.Line) throws(DqliteNodeError) -> [(text: Substring, isQuoted: Bool)] {
+    private static func words(of line: TextFile.Line) throws(DqliteNodeError) -> [Word] {
         func isSeparator(_ character: Character) -> Bool { character.isWhitespace || character == "," }
-        var (rest, words) = (line.text, [(text: Substring, isQuoted: Bool)]())
+        var (rest, words) = (line.text, [Word]())
         while true {
             rest = rest.drop(while: isSeparator)
-            guard let first = rest.first, first != "#" else { return words }
+            guard let first = rest.first, !["#", ";", "--", "//"].contains(where: { rest.hasPrefix($0) }) else {
+                return words
+            }
             let isQuoted = first == "\"" || first == "'"
             let text = isQuoted ? rest.dropFirst().prefix { $0 != first } : rest.prefix { !isSeparator($0) }
             rest = rest[text.endIndex...]

@@ -13,15 +13,25 @@ package final class TLSContext: Sendable {
     package let firstToExpire: TLSCertificate
     /// The authorities that this side trusts.
     let authorities: [TLSCertificate]
-    /// Why a side with the same authorities would not trust this one, or `nil` if the names of the issuers fit.
+    /// Why other nodes with the same authorities would not trust this one, for another reason than the time. It is
+    /// `nil` for a client.
     package let distrust: String?
+    /// This side's certificate and the authorities above it.
+    private let chain: [TLSCertificate]
+    /// The explanation for a failed handshake if all certificates are valid at this time.
+    private let chainProblem: String
 
-    /// Why nodes with these files would reject each other, or `nil` if nothing is known.
-    var flaw: String? { self.own.timeProblem.map { "the certificate \(self.own.label) \($0)" } ?? self.distrust }
+    /// Why a certificate of the chain is not valid now, or `nil` if all are.
+    var timeProblem: String? {
+        self.chain.lazy.compactMap { link in link.timeProblem.map { "the certificate \(link.label) \($0)" } }.first
+    }
 
     #if TLS
         private let forClients: NIOSSLContext
         private let forPeers: NIOSSLContext
+
+        /// Returns why nodes with these files would reject each other now, or `nil` if they would not.
+        func flaw() -> String? { self.forPeers.acceptsItself() ? nil : self.timeProblem ?? self.chainProblem }
 
         init(
             _ paths: DqliteTLSConfiguration, certificate: [UInt8], key: [UInt8], ca: [UInt8], peerProtocol: String?
@@ -34,11 +44,14 @@ package final class TLSContext: Sendable {
             }
             let issuer = authorities.filter { $0.subject == facts.last?.issuer }.max { $0.end < $1.end }
             (self.own, self.authorities) = (facts[0], authorities)
-            self.distrust =
-                facts.contains { fact in authorities.contains { $0.subject == fact.issuer } }
-                ? nil
-                : "\(paths.certificate) is not from an authority in \(paths.ca), or lacks an intermediate certificate"
-            self.firstToExpire = (facts + (issuer.map { [$0] } ?? [])).min { $0.end < $1.end } ?? facts[0]
+            let namesFit = facts.contains { fact in authorities.contains { $0.subject == fact.issuer } }
+            self.chainProblem =
+                "\(paths.certificate) is not from an authority in \(paths.ca), "
+                + (namesFit
+                    ? "although one has the same name; or the extensions of a certificate forbid this use"
+                    : "or lacks an intermediate certificate")
+            let links = facts + (issuer.map { [$0] } ?? [])
+            (self.chain, self.firstToExpire) = (links, links.min { $0.end < $1.end } ?? facts[0])
             if peerProtocol != nil, !self.own.allowsServer || !self.own.allowsClient {
                 throw TLSFailure(
                     "the certificate \(paths.certificate) needs the usages \"server auth\" and \"client auth\", "
@@ -69,6 +82,11 @@ package final class TLSContext: Sendable {
             } catch {
                 throw TLSFailure("cannot use the certificate \(paths.certificate): \(error)")
             }
+            // A handshake with an expired certificate says nothing about its signatures.
+            let isCurrent = links.allSatisfy { $0.timeProblem == nil }
+            let forPeers = self.forPeers
+            let isTrusted = peerProtocol == nil || (isCurrent ? forPeers.acceptsItself() : namesFit)
+            self.distrust = isTrusted ? nil : self.chainProblem
         }
 
         private static func certificates(in bytes: [UInt8], _ path: String) throws(TLSFailure) -> [NIOSSLCertificate] {
@@ -149,6 +167,8 @@ package final class TLSContext: Sendable {
         init(
             _ paths: DqliteTLSConfiguration, certificate: [UInt8], key: [UInt8], ca: [UInt8], peerProtocol: String?
         ) throws(TLSFailure) { throw .notBuilt }
+
+        func flaw() -> String? { preconditionFailure("no context exists") }
 
         package func acceptingHandlers() -> [any ChannelHandler] { preconditionFailure("no context exists") }
 

@@ -47,8 +47,10 @@ package final class TLSCredentials: Sendable, CustomReflectable {
     package var current: TLSContext? { self.state.withLock { $0.usable } }
 
     /// Reads the files. Returns the same object as before unless they have changed.
+    ///
+    /// - Parameter objection: Returns why a changed certificate must not be used, or `nil` if it may.
     @discardableResult
-    package func reload() throws(TLSFailure) -> TLSContext {
+    package func reload(objection: (TLSCertificate) -> String? = { _ in nil }) throws(TLSFailure) -> TLSContext {
         let contents = [
             try self.read(self.configuration.certificate, "certificate"), try self.read(self.configuration.key, "key"),
             try self.read(self.configuration.ca, "authority"),
@@ -60,15 +62,19 @@ package final class TLSCredentials: Sendable, CustomReflectable {
                     self.configuration, certificate: contents[0], key: contents[1], ca: contents[2],
                     peerProtocol: self.peerProtocol)
             }
-        return try self.state.withLock { state throws(TLSFailure) in
+        let earlier = self.state.withLock { state in
             (state.contents, state.outcome) = (contents, outcome)
-            let context = try outcome.get()
-            if self.peerProtocol != nil, let earlier = state.usable, earlier.flaw == nil, let flaw = context.flaw {
-                throw TLSFailure(flaw)
-            }
-            state.usable = context
-            return context
+            return state.usable
         }
+        let context = try outcome.get()
+        guard context !== earlier else { return context }
+        if self.peerProtocol != nil, let earlier {
+            // A single node works without trusting its own authority, and must be able to renew its certificate.
+            if let flaw = earlier.distrust == nil ? context.flaw() : context.timeProblem { throw TLSFailure(flaw) }
+        }
+        if let reason = objection(context.own) { throw TLSFailure(reason) }
+        self.state.withLock { $0.usable = context }
+        return context
     }
 
     private func read(_ path: String, _ noun: String) throws(TLSFailure) -> [UInt8] {

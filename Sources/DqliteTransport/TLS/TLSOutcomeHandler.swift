@@ -17,6 +17,7 @@
         private let isAccepting: Bool
         private let established: EventLoopPromise<TLSCertificate>?
         private var unflushed = 0
+        private var isRejected = false
 
         init(
             _ encryption: NIOSSLHandler, _ own: TLSContext, isAccepting: Bool,
@@ -28,6 +29,11 @@
         }
 
         func handlerRemoved(context: ChannelHandlerContext) { self.established?.fail(ChannelError.ioOnClosedChannel) }
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            // Requests can arrive together with the end of the handshake.
+            if !self.isRejected { context.fireChannelRead(data) }
+        }
 
         func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
             self.unflushed += Self.unwrapOutboundIn(data).readableBytes
@@ -44,6 +50,12 @@
             guard let event = event as? TLSUserEvent else { return context.fireUserInboundEventTriggered(event) }
             guard case .handshakeCompleted = event else { return }
             guard let other = self.encryption?.peerCertificate.map(TLSCertificate.init) else {
+                return context.close(promise: nil)
+            }
+            // BoringSSL does not verify a certificate again if the other side resumes a session.
+            if let problem = self.timeProblem(of: other) {
+                self.isRejected = true
+                self.errorCaught(context: context, error: TLSFailure(problem))
                 return context.close(promise: nil)
             }
             if let established { established.succeed(other) } else { context.fireUserInboundEventTriggered(other) }
@@ -95,24 +107,32 @@
             return failure
         }
 
-        private var flawOfOtherCertificate: String {
-            let side = self.isAccepting ? "client" : "node"
-            guard let other = self.encryption?.peerCertificate.map(TLSCertificate.init) else {
-                return "the \(side)'s certificate is not valid"
-            }
-            let subject = "the \(side)'s certificate \(other.label)"
-            let issuers = self.own.authorities.filter { $0.subject == other.issuer }
+        private var otherSide: String { self.isAccepting ? "client" : "node" }
+
+        /// Returns why the other side's certificate or its authority is not valid now, or `nil` if both are.
+        private func timeProblem(of other: TLSCertificate) -> String? {
+            let subject = "the \(self.otherSide)'s certificate \(other.label)"
             if let problem = other.timeProblem { return "\(subject) \(problem)" }
-            if issuers.allSatisfy({ $0.timeProblem != nil }), let problem = issuers.first?.timeProblem {
-                return "the authority of \(subject) \(problem)"
+            let issuers = self.own.authorities.filter { $0.subject == other.issuer }
+            guard issuers.allSatisfy({ $0.timeProblem != nil }) else { return nil }
+            return issuers.first?.timeProblem.map { "the authority of \(subject) \($0)" }
+        }
+
+        private var flawOfOtherCertificate: String {
+            guard let other = self.encryption?.peerCertificate.map(TLSCertificate.init) else {
+                return "the \(self.otherSide)'s certificate is not valid"
             }
+            if let problem = self.timeProblem(of: other) { return problem }
+            let subject = "the \(self.otherSide)'s certificate \(other.label)"
+            let issuers = self.own.authorities.filter { $0.subject == other.issuer }
             if !(self.isAccepting ? other.allowsClient : other.allowsServer) {
                 return "\(subject) lacks the usage \"\(self.isAccepting ? "client" : "server") auth\""
             }
             return "\(subject) is from another authority, \(other.issuer.debugDescription), which this side does not "
                 + "trust"
                 + (issuers.isEmpty
-                    ? "; or it lacks an intermediate certificate" : ", although it trusts one with the same name")
+                    ? "; or it lacks an intermediate certificate, or that one has expired"
+                    : ", although it trusts one with the same name")
         }
     }
 #endif

@@ -206,6 +206,7 @@
                         try await Task.sleep(for: .milliseconds(10))
                     }
                     try await node.log.wait(for: "Denied a request")
+                    try await node.log.wait(for: "The list of permissions is empty")
                 }
             }
         }
@@ -225,8 +226,26 @@
             #expect(list.right(of: "A", for: "c") == .connect && list.right(of: "Big Co", for: nil) == .administer)
         }
 
+        @Test(arguments: ["; never secret", "; was *", ";secret", "-- never secret", "// not secret", "#secret"])
+        func remarkGrantsNothing(remark: String) throws {
+            #expect(try Self.parse("\(remark)\na read shop \(remark)") == Self.parse("a read shop"))
+        }
+
+        @Test func unusualNamesAreGranted() throws {
+            let names = ["a;b", "--a", "!a", "except", "write", "“a”", "(a)"]
+            let plain = ["a-b", "a.db", "_a", "t:1", "a@b", "a=b", "admin", "read"]
+            let words = names.map { "'\($0)'" } + plain
+            let list = try Self.parse("spiffe://a/b read \(words.joined(separator: " "))")
+            for name in names + plain { #expect(list.right(of: "spiffe://a/b", for: name) == .read, "\(name)") }
+        }
+
         @Test(arguments: [
             "a", "a read", "a own b", "a administer b", "* read b", "a read b*c", "a read 'b", "'' read b",
+            "a read shop#, secret", "a read shop// not secret", "a read shop; secret", "a read shop-- secret",
+            "a read * !secret", "a read * except secret", "a read * secret", "a read tenant- *", "a read t* ohne t1",
+            "a read shop (was secret)", "a read shop - secret", "a read shop — secret", "a read shop /* secret */",
+            "a read shop not secret", "a write shop read secret", "a read write shop", "a read [shop]", "a read 'a/b'",
+            "a: read shop", "CN=a read shop", "/CN=a read shop", "a read “shop”", "“a” read shop", "a read shop'",
         ])
         func invalidLinesAreRejected(line: String) { #expect(throws: DqliteNodeError.self) { try Self.parse(line) } }
     }
