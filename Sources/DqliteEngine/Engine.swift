@@ -326,8 +326,8 @@ public final class Engine: Sendable {
     ///   - database: A plain file name, or `file:NAME?mode=…` with `ro`, `rw`, or `rwc`.
     ///   - encoding: The encoding of the session's requests and results.
     ///   - isStateless: Whether each request runs in autocommit mode and leaves no state behind. BEGIN, SAVEPOINT,
-    ///     Prepare, TEMP objects, and connection settings are rejected in this mode. `last_insert_rowid()` is 0 at the
-    ///     start of each request, but `changes()` and `total_changes()` keep their values from the previous request.
+    ///     Prepare, TEMP objects, and connection settings are rejected in this mode. So are `last_insert_rowid()`,
+    ///     `changes()`, and `total_changes()` if they would describe an earlier request.
     ///   - connection: The client's connection. All sessions of a connection together get one share of the threads. If
     ///     `connection` is `nil`, the session has its own share.
     /// - Throws: SQLITE_CANTOPEN (14) if the name is invalid, or if the database does not exist and the mode is `ro` or

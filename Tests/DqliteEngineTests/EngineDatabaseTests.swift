@@ -37,6 +37,26 @@ struct EngineDatabaseTests {
         #expect(failure { try two.exec("CREATE TABLE t (a)") }?.message == "table t already exists")
     }
 
+    @Test(
+        "a name with options creates no database, but an existing one works",
+        arguments: ["t.db?mode=ro", "t.db?_foreign_keys=1", "t.db?mode=memory&cache=shared"])
+    func nameWithOptions(name: String) throws {
+        let engine = try TestEngine()
+        let session = try engine.session(name)
+        let error = failure { try session.exec("CREATE TABLE t (a)") }
+        #expect(error?.code == 14 && error?.message.contains("file:\(name)") == true)
+        #expect(try engine.engine.databaseNames() == [])
+
+        let path = engine.directory + ".db"
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        try engine.session("what?").exec("CREATE TABLE old (a)")
+        try Data(engine.dump("what?").get().files[0].content).write(to: URL(filePath: path))
+        let imported = Promise<Result<Void, EngineError>>()
+        engine.engine.importDatabase(name, from: path, replacing: false, interruption: .init()) { imported.fulfil($0) }
+        try imported.wait().get()
+        #expect(try session.exec("INSERT INTO old VALUES (1)").rowsAffected == 1)
+    }
+
     @Test("a transaction that read a missing database cannot write after another session creates the database")
     func staleEmptyDatabase() throws {
         let engine = try TestEngine()

@@ -155,10 +155,46 @@ struct EngineLimitTests {
         let inserted = try session.exec("INSERT INTO t VALUES (1), (2)")
         #expect(inserted == ResultResponse(lastInsertRowID: 2, rowsAffected: 2))
         #expect(try session.exec("CREATE TABLE IF NOT EXISTS u (a)") == ResultResponse())
-        #expect(try session.query("SELECT last_insert_rowid()").rows == [[.integer(0)]])
         // Within one request, a statement sees the rowid that the previous statement inserted.
         let two = try session.exec("INSERT INTO t VALUES (3); INSERT INTO t VALUES (last_insert_rowid())")
         #expect(two == ResultResponse(lastInsertRowID: 4, rowsAffected: 1))
         #expect(try session.query("SELECT a FROM t WHERE rowid = 4").rows == [[.integer(3)]])
+    }
+
+    @Test(
+        "a request without a session cannot ask what an earlier one has done",
+        arguments: [
+            "SELECT last_insert_rowid()", "INSERT INTO line (a) VALUES (last_insert_rowid())", "SELECT * FROM latest",
+            "INSERT INTO line (a) VALUES (1), (2) RETURNING changes()", "SELECT changes()", "SELECT total_changes()",
+            "INSERT OR IGNORE INTO t VALUES (41); INSERT INTO line (a) VALUES (last_insert_rowid())",
+            "INSERT INTO line DEFAULT VALUES",
+        ])
+    func resultsOfEarlierRequests(sql: String) throws {
+        let engine = try TestEngine()
+        let session = try engine.session("test", .protobuf, isStateless: true)
+        try session.exec(
+            """
+            CREATE TABLE t (id INTEGER PRIMARY KEY); CREATE TABLE line (a DEFAULT (last_insert_rowid()));
+            CREATE VIEW latest AS SELECT last_insert_rowid(); INSERT INTO t VALUES (41)
+            """)
+        // The second run uses the compiled statement of the first.
+        for _ in 0..<2 { #expect(failure { try session.exec(sql) }?.message.contains("RETURNING") == true) }
+        #expect(try session.query("SELECT * FROM line").rows.isEmpty)
+    }
+
+    @Test("a request without a session can ask what it has done itself")
+    func resultsOfSameRequest() throws {
+        let engine = try TestEngine()
+        let session = try engine.session("test", .protobuf, isStateless: true)
+        try session.exec(
+            """
+            CREATE TABLE t (id INTEGER PRIMARY KEY); CREATE TABLE line (a);
+            CREATE TRIGGER r AFTER DELETE ON t
+            BEGIN UPDATE line SET a = a WHERE 0; INSERT INTO line SELECT changes(); END
+            """)
+        try session.exec("INSERT INTO t VALUES (0); INSERT INTO line VALUES (last_insert_rowid()), (changes())")
+        #expect(try session.exec("DELETE FROM t") == ResultResponse(lastInsertRowID: 0, rowsAffected: 1))
+        #expect(try session.query("SELECT a FROM line").rows == [[.integer(0)], [.integer(1)], [.integer(0)]])
+        #expect(try session.query("INSERT INTO t VALUES (7) RETURNING last_insert_rowid()").rows == [[.integer(7)]])
     }
 }

@@ -44,7 +44,10 @@ import Testing
         #expect(try database.run(large, sizeLimit: 7) == nil)
         let counts = try (0..<20).map { _ in try database.run(large)?.count ?? -1 }
         #expect(counts.first == -1 && counts.last == 2, "the statement is tried again later")
-        for sql in ["SELECT changes()", "INSERT INTO t (b) VALUES (1) RETURNING a", "SELECT count(*) FROM t"] {
+        // Only the session knows that this statement has to fail.
+        for _ in 0..<3 { #expect(failure { try database.session.query("SELECT changes()") } != nil) }
+        #expect(try database.run("SELECT changes()") == nil)
+        for sql in ["INSERT INTO t (b) VALUES (1) RETURNING a", "SELECT count(*) FROM t"] {
             try database.compile(sql)
             #expect(try database.run(sql) == nil, "\(sql)")
         }

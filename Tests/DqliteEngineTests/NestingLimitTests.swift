@@ -72,6 +72,36 @@ struct NestingLimitTests {
         #expect(failure { try session.query("SELECT count(*) FROM w12") }?.message.contains("too complex") ?? false)
     }
 
+    @Test("the limit applies to each statement that a virtual table compiles")
+    func statementsOfVirtualTables() throws {
+        let engine = try TestEngine()
+        let session = try engine.session()
+        try session.exec(
+            """
+            CREATE VIRTUAL TABLE doc USING fts5 (body); INSERT INTO doc VALUES ('a'); CREATE TABLE q (word);
+            WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 2000) INSERT INTO q SELECT 'a' FROM n
+            """)
+        let search = "SELECT (SELECT rowid FROM doc WHERE doc MATCH q.word ORDER BY rank LIMIT 1) FROM q"
+        #expect(try session.query(search).rows == Array(repeating: [.integer(1)], count: 2000))
+        #expect(try session.exec("INSERT INTO doc \(search)").rowsAffected == 2000)
+
+        // While SQLite compiles these views, it connects each full-text table, which runs statements.
+        let views = (1...12).map {
+            """
+            CREATE VIRTUAL TABLE f\($0) USING fts5 (x); CREATE VIEW w\($0) AS
+            SELECT x FROM w\($0 - 1) UNION ALL SELECT x FROM f\($0) UNION ALL SELECT x FROM w\($0 - 1)
+            """
+        }
+        try session.exec("CREATE VIEW w0 AS SELECT 1 AS x; \(views.joined(separator: ";"))")
+        try session.exec("CREATE VIRTUAL TABLE deep USING fts5 (x, content = w12, content_rowid = x)")
+        try session.exec("CREATE VIEW v AS SELECT x FROM w1")
+        #expect(try session.query("SELECT count(*) FROM v").rows == [[.integer(2)]])
+        try session.exec("DROP VIEW v; CREATE VIEW v AS SELECT x FROM w12")
+        for sql in ["SELECT count(*) FROM v", "SELECT x FROM deep"] {
+            #expect(failure { try session.query(sql) }?.message.contains("too complex") == true, "\(sql)")
+        }
+    }
+
     @Test("nested triggers do not overflow the stack")
     func triggers() throws {
         let engine = try TestEngine()

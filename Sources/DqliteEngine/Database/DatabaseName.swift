@@ -76,6 +76,14 @@ struct DatabaseName: Sendable {
     /// Throws if `name` cannot be the name of a database file.
     static func checkFile(_ name: String) throws(EngineError) { _ = try Self.checked(Array(name.utf8)) }
 
+    /// Throws if a new database would have a name of the form `NAME?key=value`, whose author has meant options.
+    static func checkNew(_ name: String) throws(EngineError) {
+        guard name.utf8.drop(while: { $0 != UInt8(ascii: "?") }).contains(UInt8(ascii: "=")) else { return }
+        throw self.rejection(
+            "cannot create a database with the name \"\(name)\", which seems to contain options; write "
+                + "\"file:\(name)\" to pass them, or use a name without \"?\"")
+    }
+
     private static func decoded(
         _ bytes: Substring.UTF8View.SubSequence, in text: String
     ) throws(EngineError) -> [UInt8] {

@@ -29,6 +29,8 @@ final class Authorizer {
         var readsPragma = false
         /// Whether the statement reads TEMP objects or other state of the session's own connection.
         var needsConnection = false
+        /// Whether the statement itself, and not only a trigger, calls `changes()` or `total_changes()`.
+        var readsChanges = false
         /// Whether the statement is BEGIN, COMMIT, ROLLBACK, SAVEPOINT, or RELEASE.
         var isTransactionControl = false
         /// Whether the statement may commit a transaction, because it is COMMIT, END, or RELEASE.
@@ -70,13 +72,14 @@ final class Authorizer {
     /// Whether a statement is being compiled for the first time. SQLite recompiles a running statement if the schema
     /// has changed.
     var isCompiling = false
-    /// The number of SELECTs that SQLite may still compile for the current statement. It is negative after a statement
-    /// was rejected because it has too many.
+    /// The number of SELECTs that SQLite may still compile for the statement that it is compiling. It is negative after
+    /// a statement was rejected because it has too many.
     var remainingSelects = NestingLimit.maximumSelects
     /// Whether an action was rejected on the committed view because it needs the session's own connection.
     var needsOverlay = false
     /// Whether SQLite has to skip the last action instead of rejecting the statement.
     private var skipsAction = false
+    private var connection: OpaquePointer?
 
     init(isStateless: Bool, isReadOnly: Bool, maximumCacheSize: Int, view: Connection.View) {
         self.view = view
@@ -87,15 +90,47 @@ final class Authorizer {
 
     /// Installs this authorizer on a connection. The connection must not outlive the authorizer.
     func install(on connection: OpaquePointer) {
+        self.connection = connection
         sqlite3_set_authorizer(
             connection,
-            { context, action, first, second, database, _ in
+            { context, action, first, second, database, trigger in
                 guard let context else { return SQLITE_DENY }
                 let authorizer = Unmanaged<Authorizer>.fromOpaque(context).takeUnretainedValue()
+                if action == SQLITE_FUNCTION, trigger == nil { authorizer.noteOwnCall(of: second) }
                 if authorizer.allows(action, first, second, database) { return SQLITE_OK }
                 defer { authorizer.skipsAction = false }
                 return authorizer.skipsAction ? SQLITE_IGNORE : SQLITE_DENY
             }, Unmanaged.passUnretained(self).toOpaque())
+    }
+
+    private func noteOwnCall(of function: UnsafePointer<CChar>?) {
+        if sqlite3_stricmp(function, "changes") == 0 || sqlite3_stricmp(function, "total_changes") == 0 {
+            self.findings.readsChanges = true
+        }
+    }
+
+    /// Restores ``remainingSelects`` when the statement that SQLite is compiling begins to run. A virtual table can
+    /// compile one for each row of the client's statement.
+    private func restoreSelectsAfterCompiling() {
+        sqlite3_trace_v2(
+            self.connection, UInt32(SQLITE_TRACE_STMT),
+            { _, context, _, _ in
+                if let context { Unmanaged<Authorizer>.fromOpaque(context).takeUnretainedValue().statementBegins() }
+                return 0
+            }, Unmanaged.passUnretained(self).toOpaque())
+    }
+
+    private func statementBegins() {
+        guard !self.isCompiling else { return }
+        // A virtual table also runs statements in the middle of a compilation that connects it. The unfinished
+        // statement has no SQL yet. Neither has that of an open BLOB, but it is running.
+        var next = sqlite3_next_stmt(self.connection, nil)
+        while let statement = next {
+            if sqlite3_sql(statement) == nil, sqlite3_stmt_busy(statement) == 0 { return }
+            next = sqlite3_next_stmt(self.connection, statement)
+        }
+        self.remainingSelects = NestingLimit.maximumSelects
+        sqlite3_trace_v2(self.connection, 0, nil, nil)
     }
 
     private func reject(_ reason: String) -> Bool {
@@ -129,6 +164,7 @@ final class Authorizer {
             guard let first, sqlite3_strnicmp(first, "sqlite_", 7) == 0 else { return true }
             return self.allowsModule(first)
         case SQLITE_SELECT:
+            if !self.isCompiling { self.restoreSelectsAfterCompiling() }
             self.remainingSelects -= 1
             if self.remainingSelects >= 0 { return true }
             return self.reject(

@@ -41,6 +41,8 @@ final class Statement {
         static let isDefinition = Traits(rawValue: 1024)
         /// The statement reads the result of a PRAGMA, which may describe the schema.
         static let readsPragma = Traits(rawValue: 2048)
+        /// The statement reads the number of rows that earlier statements have changed.
+        static let readsChanges = Traits(rawValue: 4096)
     }
 
     let handle: OpaquePointer
@@ -263,6 +265,7 @@ final class Statement {
         if traits.contains(.writes), Self.rowKeywords.contains(where: { SQLText.begins(text, with: $0) }) {
             traits.insert(.changesRows)
         }
+        if findings.readsChanges, !traits.contains(.isDefinition) { traits.insert(.readsChanges) }
         if findings.readsPragma { traits.insert(.readsPragma) }
         if findings.isTransactionControl { traits.insert(.isTransactionControl) }
         if findings.mayCommit { traits.insert(.mayCommit) }

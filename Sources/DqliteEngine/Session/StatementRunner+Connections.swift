@@ -21,6 +21,7 @@ extension StatementRunner {
             // A statement that only read when it was compiled may write when it runs.
             if self.mode == .readOnly { try connection.execute("PRAGMA query_only = ON") }
             sqlite3_set_last_insert_rowid(connection.handle, self.lastInsertRowID)
+            if self.isStateless { connection.requireInsertedRow() }
             connection.continueCounts(from: self.counts)
             self.overlay = OwnConnection(
                 connection: connection, generation: generation,

@@ -17,8 +17,10 @@ extension StatementRunner {
                 try self.checkAbort()
                 // Reset the rowid, so that a request cannot see the rowid of an earlier request on the same connection.
                 if self.isStateless {
-                    self.lastInsertRowID = 0
-                    if let overlay = self.overlay { sqlite3_set_last_insert_rowid(overlay.connection.handle, 0) }
+                    self.lastInsertRowID = Connection.noRowID
+                    if let overlay = self.overlay {
+                        sqlite3_set_last_insert_rowid(overlay.connection.handle, Connection.noRowID)
+                    }
                 }
                 execution.stage = .compile
             case .compile:
@@ -96,6 +98,7 @@ extension StatementRunner {
             self.overlay?.connection.result
             ?? ResultResponse(lastInsertRowID: self.lastInsertRowID, rowsAffected: UInt64(max(0, self.counts.latest)))
         if self.isStateless, !self.running.effects.hasChangedRows { result.rowsAffected = 0 }
+        if self.isStateless, result.lastInsertRowID == Connection.noRowID { result.lastInsertRowID = 0 }
         return result
     }
 
@@ -127,6 +130,8 @@ extension StatementRunner {
         }
         if statement.traits.contains(.isTemporary) { return nil }
         if !self.holdsWriteLock {
+            // An import may restore a backup of a database that already had such a name.
+            if !self.database.exists, execution.replacement == nil { try DatabaseName.checkNew(self.database.name) }
             try self.database.checkCreation()
             switch self.database.requestWriteLock(for: self.number, timeout: self.writeTimeout) {
             case .granted: self.holdsWriteLock = true
@@ -149,6 +154,11 @@ extension StatementRunner {
         if isSingle, available > statement.parameterCount {
             throw .tooManyParameters(
                 "\(available) parameters for a statement that takes \(statement.parameterCount)", in: self.encoding)
+        }
+        if self.isStateless, statement.traits.contains(.readsChanges), !execution.effects.hasChangedRows {
+            throw EngineError(
+                code: FailureCode.error,
+                message: Connection.withoutSession("changes() or total_changes()", "run INSERT, UPDATE, or DELETE"))
         }
         connection.isBrief = false
         do {
