@@ -6,6 +6,10 @@
     // error: Func removedAlias() has been removed
     // error: Func retyped(_:) has parameter 0 type change
     public func retyped(_ value: String) {}
+    public typealias Number = Int
+    public func respelled(_ value: inout Number) {}
+    // error: Func aliased(_:) has parameter 0 type change
+    public func aliased(_ value: Number) {}
     // error: Func relabeled(old:) has been renamed
     public func relabeled(new: Int) {}
     // error: Func defaulted(_:) has removed default argument
@@ -56,6 +60,8 @@
     public func removed() {}
     @available(*, deprecated) public func removedAlias() {}
     public func retyped(_ value: Int) {}
+    public func respelled(_ value: inout Int) {}
+    public func aliased(_ value: String) {}
     public func relabeled(old: Int) {}
     public func defaulted(_ value: Int = 0) {}
     public func throwing() {}
