@@ -131,14 +131,31 @@ struct SwiftGuideTests {
     enum Genre: String, DqliteCodable { case fantasy, science }
     struct BookID: RawRepresentable, DqliteCodable { var rawValue: Int64 }
 
-    enum Cents: DqliteStoredForm {
-        static func encode(_ value: Decimal, into bindings: inout DqliteBindings) {
-            guard let cents = Int64("\(value * 100)") else { return bindings.appendUnencodable("not whole cents") }
-            bindings.append(cents)
-        }
+    enum FilePath: DqliteStoredForm {
+        static func encode(_ value: URL, into bindings: inout DqliteBindings) { bindings.append(value.path) }
 
-        static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Decimal {
-            Decimal(try cell.decode(Int64.self)) / 100
+        static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> URL {
+            URL(filePath: try cell.decode(String.self))
+        }
+    }
+
+    struct Loan: Codable, DqliteCodable {
+        @DqliteAsColumn var reader: UUID
+        @DqliteAsColumn var due: Date?
+        @DqliteAsColumn var fee: DqliteStored<DqliteForm.Cents>
+    }
+
+    enum Satoshis: DqliteFixedPointForm { static let decimalPlaces = 8 }
+
+    @Test func ownFormsAreStored() async throws {
+        try await self.withDatabase { database in
+            let (file, loan) = (URL(filePath: "/a b"), Loan(reader: UUID(), due: nil, fee: .init(2)))
+            let forms: DqliteQuery = """
+                SELECT \(DqliteStored<FilePath>(file)) || (\(loan) ->> 'fee') || \(DqliteStored<Satoshis>(3))
+                """
+            let text = try await database.value(forms, as: String.self)
+            #expect(text == "/a b200300000000")
+            #expect(try await database.value("SELECT '/a b'", as: DqliteStored<FilePath>.self).value == file)
         }
     }
 
@@ -165,10 +182,10 @@ struct SwiftGuideTests {
             let amount = try #require(Decimal(string: "1.123456789012345678"))
             let sales = (1...25).map { ($0, 1, amount) }
             try await database.execute("INSERT INTO sale (number, item, amount) \(rows: sales)")
-            let price = DqliteStored<Cents>(Decimal(5997) / 100)
+            let price = DqliteStored<DqliteForm.Cents>(Decimal(5997) / 100)
             try await database.execute("UPDATE sale SET cents = \(price)")
             let sum: DqliteQuery = "SELECT coalesce(sum(cents), 0) FROM sale"
-            let revenue = try await database.value(sum, as: DqliteStored<Cents>.self)
+            let revenue = try await database.value(sum, as: DqliteStored<DqliteForm.Cents>.self)
             #expect(revenue.value == Decimal(string: "1499.25"))
             let amounts = try await database.values("SELECT amount FROM sale WHERE amount NOTNULL", as: Decimal.self)
             let total = try await amounts.reduce(0, +)

@@ -52,6 +52,14 @@ package struct DocumentationPage: Sendable {
         }
     }
 
+    /// Returns the cells of the first table after a heading, without the table's header.
+    package static func table(after heading: String, in path: String) throws -> [[String]] {
+        let rows = try self.lines(self.read(path)).drop { $0 != heading }.drop { !$0.hasPrefix("|") }
+        return rows.prefix { $0.hasPrefix("|") }.dropFirst(2).map { row in
+            row.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
+        }
+    }
+
     private static func lines(_ text: String) -> [Substring] {
         text.split(separator: "\n").map { $0.drop { $0 == " " } }.filter { !$0.isEmpty }
     }

@@ -114,7 +114,9 @@ final class MemberConnection: Sendable {
     ///
     /// - Parameter database: The name of the database, or an empty string for the client's own.
     func read(_ query: DqliteQuery, in database: String, freshness: ReadFreshness? = nil) -> RowMemory? {
-        self.first.link.read(query, in: database, freshness: freshness)
+        // A request reports the error.
+        guard let query = try? query.withRightComparisons() ?? query else { return nil }
+        return self.first.link.read(query, in: database, freshness: freshness)
     }
 
     private func openSession(_ database: String) async throws(DqliteError) -> DqliteConnection {

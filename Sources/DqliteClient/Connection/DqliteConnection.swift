@@ -250,9 +250,9 @@ public final class DqliteConnection: DqliteQueryable {
             try self.checkOpen()
             return try await self.run(.query, query, in: transaction, options, file, line) {
                 () async throws(DqliteError) in
-                let parameters = try query.bindings.protocolValues()
+                let (sql, parameters) = try query.protocolForm()
                 let message = QuerySQLRequest(
-                    databaseID: UInt64(self.databaseID), sql: query.sql, parameters: parameters)
+                    databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
                 return try await self.requester(inTransaction: transaction != nil).rows(
                     message, options: options, deadline: deadline,
                     origin: RowOrigin(
@@ -300,9 +300,9 @@ public final class DqliteConnection: DqliteQueryable {
     ) async throws(DqliteError) -> DqliteExecuteResult {
         do throws(DqliteError) {
             try self.checkOpen()
-            let parameters = try query.bindings.protocolValues()
+            let (sql, parameters) = try query.protocolForm()
             let message = ExecSQLRequest(
-                databaseID: UInt64(self.databaseID), sql: query.sql, parameters: parameters)
+                databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
             let response = try await self.requester(inTransaction: inTransaction).call(
                 message, options: options, sql: query.sql, ignoringCancellation: ignoringCancellation)
             return DqliteExecuteResult(response)
@@ -337,9 +337,9 @@ public final class DqliteConnection: DqliteQueryable {
         do throws(DqliteError) {
             for query in queries {
                 try self.checkOpen()
-                let parameters = try query.bindings.protocolValues()
+                let (sql, parameters) = try query.protocolForm()
                 let message = ExecSQLRequest(
-                    databaseID: UInt64(self.databaseID), sql: query.sql, parameters: parameters)
+                    databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
                 try transaction.begin(query)
                 do throws(DqliteError) {
                     let requester = self.requester(inTransaction: true)

@@ -55,6 +55,9 @@ public final class DqlitePreparedStatement: Sendable {
             let message = QueryRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
             let transaction = self.transaction ?? self.connection.transactionSlot.current
+            if let query = try self.unprepared(bindings) {
+                return try await self.connection.query(query, options: options, in: transaction, file: file, line: line)
+            }
             return try await self.connection.run(
                 .query, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
             ) {
@@ -96,6 +99,10 @@ public final class DqlitePreparedStatement: Sendable {
             let message = ExecRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
             let transaction = self.transaction ?? self.connection.transactionSlot.current
+            if let query = try self.unprepared(bindings) {
+                return try await self.connection.execute(
+                    query, options: options, in: transaction, file: file, line: line)
+            }
             return try await self.connection.run(
                 .execute, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
             ) {
@@ -124,6 +131,12 @@ public final class DqlitePreparedStatement: Sendable {
             if error.code == .connectionClosed { return }
             throw error.at(file: file, line: line, sql: self.sql)
         }
+    }
+
+    /// Returns the query to run instead of this statement if its comparisons would be wrong for these values.
+    private func unprepared(_ bindings: DqliteBindings) throws(DqliteError) -> DqliteQuery? {
+        let query = DqliteQuery(unsafeSQL: self.sql, bindings: bindings)
+        return try query.withRightComparisons() == nil ? nil : query
     }
 
     private func check(_ bindings: DqliteBindings) throws(DqliteError) -> [Value] {

@@ -315,6 +315,14 @@ extension ReceivedResponse {
     }
 }
 
+extension DqliteQuery {
+    /// Returns the SQL and the values as they are sent to the node. Throws an error if the statement cannot be sent.
+    func protocolForm() throws(DqliteError) -> (sql: String, parameters: [Value]) {
+        let query = try self.withRightComparisons() ?? self
+        return (query.sql, try query.bindings.protocolValues())
+    }
+}
+
 extension DqliteBindings {
     /// Returns the values as they are sent to the node. Throws an error if the statement cannot be sent.
     func protocolValues() throws(DqliteError) -> [Value] {

@@ -18,7 +18,11 @@ extension Date: DqliteDecodable, DqliteEncodable {
     /// Encodes the date as TEXT in UTC. The statement fails if the year is not between 0 and 9999.
     public func encode(into bindings: inout DqliteBindings) {
         bindings.append(dateText: DateText.text(of: self.timeIntervalSinceReferenceDate))
+        bindings.noteLast(as: self.typedText)
     }
+
+    /// `JSONEncoder` computes the milliseconds in the same way.
+    var typedText: TypedText { .date(1000.0 * self.timeIntervalSince1970) }
 
     /// Decodes TEXT that begins with `YYYY-MM-DD`. A space or `T` and a time may follow, as `HH:MM`, `HH:MM:SS`, or
     /// `HH:MM:SS.S…`. The time may end with `Z` or an offset from UTC, such as `+02:00`.

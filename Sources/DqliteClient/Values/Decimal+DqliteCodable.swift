@@ -7,21 +7,23 @@
 /// A decimal number is stored as TEXT without an exponent or trailing zeros, for example `19.9`. Equal numbers
 /// therefore have equal text.
 ///
-/// > Important: Declare the column as `TEXT`. SQLite rounds the number to a REAL in a column with a type such as
-/// `DECIMAL`, `NUMERIC`, or `MONEY`, and in arithmetic.
+/// > Important: For money, prefer ``DqliteForm/Cents``. A comparison with a parameter is numeric, but `ORDER BY`,
+/// `min`, and `max` of a `TEXT` column compare text, so 10 comes before 9. SQLite rounds the number to a REAL in a
+/// column with a type such as `DECIMAL`, `NUMERIC`, or `MONEY`, and in arithmetic.
 extension Decimal: DqliteDecodable, DqliteEncodable {
     /// Encodes the number as TEXT. The statement fails if the value is NaN.
-    public func encode(into bindings: inout DqliteBindings) {
+    public func encode(into bindings: inout DqliteForm.Bindings) {
         guard let number = DecimalText(self.description) else {
             return bindings.appendUnencodable("a Decimal that is not a number (NaN) cannot be stored")
         }
         bindings.append(.text(number.text))
+        bindings.noteLast(as: .decimal(number))
     }
 
     /// Decodes an INTEGER, a REAL, or TEXT such as `-19.90` or `1.5e3`. Throws an error instead of rounding.
     ///
     /// A REAL becomes the shortest number that converts to the same REAL, such as 0.1.
-    public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Decimal {
+    public static func decode(from cell: DqliteForm.Cell) throws(DqliteDecodingError) -> Decimal {
         let text: String
         switch cell.content {
         case .integer(let value): text = "\(value)"
@@ -31,52 +33,5 @@ extension Decimal: DqliteDecodable, DqliteEncodable {
         }
         guard let decimal = DecimalText(text)?.decimal else { throw cell.mismatch(.outOfRange, as: Decimal.self) }
         return decimal
-    }
-}
-
-/// A decimal number in its shortest form. `Decimal(string:)` alone would ignore text after the number, and drop digits.
-private struct DecimalText: Equatable {
-    private var isNegative = false
-    /// The digits without leading and trailing zeros. Zero has no digits.
-    private var digits: Substring = ""
-    /// The power of ten of the last digit.
-    private var exponent = 0
-
-    /// Parses a number, or returns `nil` if it is invalid.
-    init?(_ text: String) {
-        let isNegative = text.hasPrefix("-")
-        let parts = text.dropFirst(isNegative || text.hasPrefix("+") ? 1 : 0)
-            .split(maxSplits: 1, omittingEmptySubsequences: false) { $0 == "e" || $0 == "E" }
-        let halves = parts[0].split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
-        let digits = halves.joined()
-        guard !digits.isEmpty, digits.utf8.allSatisfy({ (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }),
-            let power = parts.count == 2 ? Int16(parts[1]) : 0
-        else { return nil }
-        guard let last = digits.lastIndex(where: { $0 != "0" }) else { return }
-        self.isNegative = isNegative
-        self.digits = digits[...last].drop { $0 == "0" }
-        self.exponent = Int(power) - (halves.count == 2 ? halves[1].count : 0) + digits[last...].count - 1
-    }
-
-    /// The number without an exponent.
-    var text: String {
-        guard !self.digits.isEmpty else { return "0" }
-        let sign = self.isNegative ? "-" : ""
-        if self.exponent >= 0 { return "\(sign)\(self.digits)\(String(repeating: "0", count: self.exponent))" }
-        let padded = String(repeating: "0", count: max(0, 1 - self.exponent - self.digits.count)) + self.digits
-        return "\(sign)\(padded.dropLast(-self.exponent)).\(padded.suffix(-self.exponent))"
-    }
-
-    /// The number, or `nil` if a `Decimal` cannot represent it exactly.
-    var decimal: Decimal? {
-        guard !self.digits.isEmpty else { return 0 }
-        // The exponent of a `Decimal` is at most 127, so the significand must contain further zeros.
-        let zeros = max(0, self.exponent - 127)
-        guard self.exponent >= -128, self.digits.count + zeros <= 39,
-            let decimal = Decimal(
-                string: "\(self.isNegative ? "-" : "")\(self.digits)\(String(repeating: "0", count: zeros))"
-                    + "e\(self.exponent - zeros)")
-        else { return nil }
-        return DecimalText(decimal.description) == self ? decimal : nil
     }
 }

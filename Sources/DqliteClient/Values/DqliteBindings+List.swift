@@ -8,6 +8,12 @@ extension DqliteBindings {
     public mutating func append(list: some Sequence<some DqliteEncodable>) {
         var elements = DqliteBindings()
         for element in list { elements.append(element) }
+        self.appendArray(of: elements)
+    }
+
+    /// Appends the values of other bindings as a JSON array.
+    mutating func appendArray(of elements: DqliteBindings) {
+        var elements = elements
         var json = "["
         for value in elements.values {
             if json.utf8.count > 1 { json += "," }
@@ -27,6 +33,7 @@ extension DqliteBindings {
             self.appendUnencodable(problem)
         } else {
             self.append(.text(json + "]"))
+            if !elements.types.isEmpty { self.noteLast(as: .list(elements.types.map(\.type))) }
         }
     }
 }

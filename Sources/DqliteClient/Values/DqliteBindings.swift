@@ -4,6 +4,8 @@ public struct DqliteBindings: Hashable, Sendable {
     public private(set) var values: [DqliteValue]
     /// The reason why the statement cannot be sent, or `nil` if it can be sent.
     private(set) var problem: String?
+    /// The meanings of some of the values, with their indexes.
+    private(set) var types: [(index: Int, type: TypedText)] = []
 
     /// Creates empty bindings.
     public init() { self.values = [] }
@@ -36,8 +38,12 @@ public struct DqliteBindings: Hashable, Sendable {
     /// - Parameter source: The origin of the values, for the error message.
     mutating func append(contentsOf other: DqliteBindings, from source: String) {
         if let problem = other.problem { self.note("in \(source): \(problem)") }
+        self.types += other.types.map { ($0.index + self.count, $0.type) }
         self.values += other.values
     }
+
+    /// Records what the last value stands for.
+    mutating func noteLast(as type: TypedText) { self.types.append((self.count - 1, type)) }
 
     /// Records why the statement cannot be sent. Only the first reason is kept.
     mutating func note(_ problem: String) { self.problem = self.problem ?? problem }
@@ -50,4 +56,10 @@ public struct DqliteBindings: Hashable, Sendable {
         self.note("parameter \(self.values.count + 1): \(reason)")
         self.values.append(.null)
     }
+
+    public static func == (left: DqliteBindings, right: DqliteBindings) -> Bool {
+        left.values == right.values && left.problem == right.problem
+    }
+
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.values) }
 }

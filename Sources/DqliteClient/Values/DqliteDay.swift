@@ -65,7 +65,10 @@ public struct DqliteDay: Hashable, Comparable, Sendable, LosslessStringConvertib
 
 extension DqliteDay: DqliteDecodable, DqliteEncodable {
     /// Encodes the day as TEXT.
-    public func encode(into bindings: inout DqliteBindings) { bindings.append(.text(self.description)) }
+    public func encode(into bindings: inout DqliteBindings) {
+        bindings.append(.text(self.description))
+        bindings.noteLast(as: .day(self))
+    }
 
     /// Decodes `YYYY-MM-DD`. Midnight in any time zone may follow, because many libraries store a day in that way. Any
     /// other time is an error.

@@ -9,6 +9,18 @@ public import NIOCore
 public protocol DqliteEncodable: Sendable {
     /// Appends exactly one value.
     func encode(into bindings: inout DqliteBindings)
+
+    /// Do not implement or call this. It reveals a misspelled `encode(into:)` of a `Codable` type, which would
+    /// otherwise be stored as JSON.
+    @_documentation(visibility: internal)
+    func encode(to bindings: inout DqliteBindings) throws
+}
+
+extension DqliteEncodable {
+    @_documentation(visibility: internal)
+    public func encode(to bindings: inout DqliteBindings) throws {
+        bindings.note("call encode(into:) instead of encode(to:) for DqliteBindings")
+    }
 }
 
 /// A type whose values can be parameters of a statement and can be decoded from rows.

@@ -6,7 +6,7 @@ import NIOCore
     public import Foundation
 #endif
 
-/// The forms in which other libraries and SQLite's functions store dates and UUIDs, for ``DqliteStored``.
+/// Forms for ``DqliteStored``: cents, and those in which other libraries and SQLite's functions store dates and UUIDs.
 ///
 /// All dates are written in UTC, and their years must be between 0 and 9999 if they are text. Each text form decodes
 /// all text that `Date` decodes, and each UUID form decodes everything that `UUID` decodes.
@@ -14,7 +14,7 @@ public enum DqliteForm {
     /// `2026-11-22 09:30:00.250`, as in GRDB and SQLite's `strftime('%Y-%m-%d %H:%M:%f')`. Rounds to milliseconds.
     public enum DateMilliseconds: DqliteStoredForm {
         public static func encode(_ value: Date, into bindings: inout DqliteBindings) {
-            bindings.append(dateText: value.text(withMilliseconds: true, separator: " "))
+            bindings.append(value, as: value.text(withMilliseconds: true, separator: " "))
         }
 
         public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Date { try cell.date() }
@@ -26,7 +26,7 @@ public enum DqliteForm {
     /// decoded, but its text differs from that of the decoded date.
     public enum DateOffset: DqliteStoredForm {
         public static func encode(_ value: Date, into bindings: inout DqliteBindings) {
-            bindings.append(dateText: DateText.text(of: value.timeIntervalSinceReferenceDate).map { $0 + "+00:00" })
+            bindings.append(value, as: DateText.text(of: value.timeIntervalSinceReferenceDate).map { $0 + "+00:00" })
         }
 
         public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Date { try cell.date() }
@@ -35,7 +35,7 @@ public enum DqliteForm {
     /// `2026-11-22T09:30:00Z`, as in `ISO8601DateFormatter` and Go's `time.RFC3339`. Omits fractions of a second.
     public enum DateISO8601: DqliteStoredForm {
         public static func encode(_ value: Date, into bindings: inout DqliteBindings) {
-            bindings.append(dateText: value.text(withMilliseconds: false, separator: "T").map { $0 + "Z" })
+            bindings.append(value, as: value.text(withMilliseconds: false, separator: "T").map { $0 + "Z" })
         }
 
         public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Date { try cell.date() }
@@ -44,7 +44,7 @@ public enum DqliteForm {
     /// `2026-11-22T09:30:00.250Z`, as in JavaScript's `toISOString()`. Rounds to milliseconds.
     public enum DateISO8601Milliseconds: DqliteStoredForm {
         public static func encode(_ value: Date, into bindings: inout DqliteBindings) {
-            bindings.append(dateText: value.text(withMilliseconds: true, separator: "T").map { $0 + "Z" })
+            bindings.append(value, as: value.text(withMilliseconds: true, separator: "T").map { $0 + "Z" })
         }
 
         public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Date { try cell.date() }
@@ -53,7 +53,7 @@ public enum DqliteForm {
     /// `2026-11-22`, as in `CURRENT_DATE` and SQLite's `date()`. Omits the time. See also ``DqliteDay``.
     public enum DateDay: DqliteStoredForm {
         public static func encode(_ value: Date, into bindings: inout DqliteBindings) {
-            bindings.append(dateText: DqliteDay(value)?.description)
+            bindings.append(value, as: DqliteDay(value)?.description)
         }
 
         public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Date { try cell.date() }
@@ -115,6 +115,7 @@ public enum DqliteForm {
     public enum UUIDBlob: DqliteStoredForm {
         public static func encode(_ value: UUID, into bindings: inout DqliteBindings) {
             bindings.append(.blob(withUnsafeBytes(of: value.uuid) { ByteBuffer(bytes: $0) }))
+            bindings.noteLast(as: .uuid(value))
         }
 
         public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> UUID {
@@ -154,6 +155,12 @@ extension Date {
 }
 
 extension DqliteBindings {
+    /// Appends the text of a date, which is `nil` if the year is out of range.
+    fileprivate mutating func append(_ date: Date, as text: String?) {
+        self.append(dateText: text)
+        self.noteLast(as: date.typedText)
+    }
+
     /// Appends a date as a number, which is `nil` if the date is out of range.
     fileprivate mutating func append(time: (some DqliteEncodable)?) {
         guard let time else { return self.appendUnencodable("the date is too far in the past or future") }

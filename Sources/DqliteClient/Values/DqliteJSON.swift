@@ -21,7 +21,25 @@ public struct DqliteJSON<Value: Codable & Sendable>: DqliteDecodable, DqliteEnco
     public init(_ value: Value) { self.value = value }
 
     /// Encodes the value as TEXT. The statement fails if JSON cannot represent the value, such as an infinite number.
-    public func encode(into bindings: inout DqliteBindings) { bindings.appendJSON(self.value) }
+    public func encode(into bindings: inout DqliteBindings) {
+        bindings.appendJSON(self.value)
+        if let elements = self.value as? any Collection, let stored = Self.storedForms(of: elements) {
+            bindings.noteLast(as: .array(stored))
+        }
+    }
+
+    /// Returns a JSON array with the stored forms of the elements, or `nil` if these are the same as in JSON.
+    private static func storedForms(of collection: some Collection) -> String? {
+        var (elements, array) = (DqliteBindings(), DqliteBindings())
+        for element in collection {
+            guard let element = element as? any DqliteEncodable else { return nil }
+            elements.append(element)
+            if elements.types.isEmpty, elements.values.last != DqliteValue.null { return nil }
+        }
+        array.appendArray(of: elements)
+        guard !elements.types.isEmpty, case .text(let text)? = array.values.first else { return nil }
+        return text
+    }
 
     /// Decodes JSON text, which may be stored as TEXT or as a BLOB.
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> DqliteJSON {
@@ -47,7 +65,15 @@ extension DqliteJSON: Codable {
 
 extension DqliteEncodable where Self: Encodable {
     /// Encodes the value as JSON, like ``DqliteJSON``, if the type has no other implementation.
-    public func encode(into bindings: inout some _DqliteBindings) { bindings._bindings.appendJSON(self) }
+    public func encode(into bindings: inout some _DqliteBindings) {
+        var trial = DqliteBindings()
+        try? self.encode(to: &trial)
+        guard trial.isEmpty else {
+            return bindings._bindings.appendUnencodable(
+                "\(Self.self) would be stored as JSON; rename its encode(to:) for DqliteBindings to encode(into:)")
+        }
+        bindings._bindings.appendJSON(self)
+    }
 }
 
 extension DqliteDecodable where Self: Decodable {
@@ -78,6 +104,7 @@ extension DqliteBindings: _DqliteBindings {
     fileprivate mutating func appendJSON(_ value: some Encodable) {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
+        encoder.userInfo[.isStoredJSON] = true
         encoder.dateEncodingStrategy = .millisecondsSince1970
         do {
             self.append(.text(String(decoding: try encoder.encode(value), as: UTF8.self)))
@@ -100,6 +127,7 @@ extension DqliteCell: _DqliteCell {
         case .null: throw self.mismatch(as: type)
         }
         let decoder = JSONDecoder()
+        decoder.userInfo[.isStoredJSON] = true
         decoder.dateDecodingStrategy = .millisecondsSince1970
         do {
             return try decoder.decode(type, from: json)

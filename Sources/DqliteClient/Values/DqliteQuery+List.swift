@@ -125,7 +125,7 @@ extension DqliteBindings {
         for element in list { elements.append(element) }
         let total = self.count + elements.count
         guard elements.problem != nil || elements.values.contains(where: { total <= $0.parameterBudget }) else {
-            self.append(list: elements.values)
+            self.appendArray(of: elements)
             return nil
         }
         self.append(contentsOf: elements, from: "a list")

@@ -29,6 +29,7 @@ extension UUID: DqliteDecodable, DqliteEncodable {
             }
         }
         bindings.append(.text(text))
+        bindings.noteLast(as: .uuid(self))
     }
 
     /// Decodes TEXT with 36 characters, in lowercase or uppercase, or a BLOB with 16 bytes.

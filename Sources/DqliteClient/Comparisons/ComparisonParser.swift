@@ -1,0 +1,328 @@
+/// Finds the comparisons in SQL, and applies ``ComparisonRules`` to them.
+///
+/// It parses only expressions, with SQLite's precedence, and copies everything else. A keyword that it does not know
+/// counts as a name, which is harmless because no operator follows it.
+struct ComparisonParser {
+    /// The contents of a pair of parentheses, or the whole SQL.
+    private struct Group {
+        /// All of its SQL, with the parameters of the items.
+        var whole = SQLExpression()
+        /// The expressions that are not nested. In a query, these begin with its first result column.
+        var items: [SQLExpression] = []
+        var isQuery = false
+        /// Whether the query combines the rows of several ones.
+        var isCompound = false
+    }
+
+    /// The maximum number of nested parentheses and operators, which bounds the recursion.
+    private static let maximumDepth = 200
+    /// The keywords that begin a part of a statement.
+    private static let clauses = words("select from where group having order limit on set values returning ;")
+    /// The keywords that cannot begin an expression.
+    private static let keywords = clauses.union(
+        words(
+            """
+            all and as between by collate delete distinct else escape except in insert intersect into is isnull join \
+            notnull or then union update using when with
+            """))
+    static let numericFunctions = words(
+        """
+        abs avg ceil ceiling count exp floor instr julianday length ln log mod pow power random round sign sqrt sum \
+        total trunc unixepoch
+        """)
+
+    private static func words(_ text: String) -> Set<String> { Set(text.split(separator: " ").map(String.init)) }
+
+    private let tokens: [SQLToken]
+    private let values: [DqliteValue]
+    private let types: [Int: TypedText]
+    private var position = 0
+    private var depth = 0
+    /// The names that the SQL gives to computed values. A column may have the same name.
+    private var aliases: [String: SQLExpression.Kind] = [:]
+    private(set) var rules = ComparisonRules()
+
+    init(_ tokens: [SQLToken], _ bindings: DqliteBindings) {
+        (self.tokens, self.values) = (tokens, bindings.values)
+        self.types = Dictionary(bindings.types.map { ($0.index, $0.type) }) { $1 }
+        if tokens.contains(where: { $0.key == "json_each" || $0.key == "json_tree" }) { self.aliases["value"] = .json }
+    }
+
+    mutating func parse() -> SQLExpression {
+        let known = self.aliases.count
+        let result = self.contents(isNested: false).whole
+        guard self.aliases.count > known else { return result }
+        // A name can occur before its definition.
+        (self.position, self.rules) = (0, ComparisonRules())
+        return self.contents(isNested: false).whole
+    }
+
+    // MARK: Tokens
+
+    private var token: SQLToken? { self.position < self.tokens.count ? self.tokens[self.position] : nil }
+
+    /// Returns the keyword or symbol at an offset, or an empty string if there is another token or none.
+    private func peek(_ offset: Int = 0) -> String {
+        guard self.position + offset < self.tokens.count else { return "" }
+        let token = self.tokens[self.position + offset]
+        return token.kind == .word || token.kind == .symbol ? token.key : ""
+    }
+
+    private var isAtName: Bool {
+        self.token?.kind == .quotedName || self.token?.kind == .word && !Self.keywords.contains(self.peek())
+    }
+
+    private mutating func take() -> SQLExpression {
+        var result = SQLExpression()
+        guard let token = self.token else { return result }
+        self.position += 1
+        guard case .parameter(let index) = token.kind else {
+            return SQLExpression(stringLiteral: token.space + token.text)
+        }
+        // Like the node, take a missing value for NULL.
+        result.pieces = [.sql(token.space), .value(self.values.indices.contains(index) ? self.values[index] : .null)]
+        guard let type = self.types[index] else { return result }
+        switch type {
+        // An array is only text, unless SQLite takes it apart.
+        case .list, .array:
+            guard self.position >= 3, self.tokens[self.position - 3].key == "json_each" else { return result }
+        case .decimal, .date, .day, .uuid: break
+        }
+        result.parameters = [(1, type)]
+        return result
+    }
+
+    /// Moves the next token to the end of an expression if it is the given one.
+    @discardableResult
+    private mutating func take(_ key: String, into expression: inout SQLExpression) -> Bool {
+        guard self.peek() == key else { return false }
+        expression.append(self.take())
+        return true
+    }
+
+    // MARK: Statements
+
+    private mutating func group() -> Group {
+        var whole = self.take()
+        var group = self.contents(isNested: true)
+        whole.append(group.whole, isResult: true)
+        self.take(")", into: &whole)
+        group.whole = whole
+        guard group.isQuery else { return group }
+        // A query has the value of its first column. That can be an element of a parameter with a list.
+        let isList = group.items.count == 2 && group.items[0].name == "value"
+        if !isList || group.items[1].name != "json_each" { group.whole.parameters = [] }
+        group.whole.kind = group.items.first?.kind ?? .unknown
+        if group.isCompound, group.whole.kind != .json { group.whole.kind = .unknown }
+        return group
+    }
+
+    private mutating func contents(isNested: Bool) -> Group {
+        var (group, clause) = (Group(), "")
+        while self.token != nil, !isNested || self.peek() != ")" {
+            let (start, key) = (self.position, self.peek())
+            let item = self.expression()
+            guard self.position == start else {
+                group.whole.append(item, isResult: true)
+                if isNested { group.items.append(item) }
+                if clause == "select" { self.noteAlias(of: item) }
+                continue
+            }
+            group.whole.append(self.take())
+            if Self.clauses.contains(key) { clause = key }
+            if key == "select", !group.isQuery { (group.isQuery, group.items) = (true, []) }
+            if key == "union" { group.isCompound = true }
+            if clause == "set", key == "set" || key == "," {
+                // This `=` is an assignment.
+                group.whole.append(self.operand())
+                if !self.take("=", into: &group.whole) { self.take("==", into: &group.whole) }
+            }
+        }
+        return group
+    }
+
+    private mutating func noteAlias(of item: SQLExpression) {
+        let index = self.position + (self.peek() == "as" ? 1 : 0)
+        guard item.kind != .column, item.kind != .settled, index > self.position || self.isAtName,
+            index < self.tokens.count
+        else { return }
+        let name = self.tokens[index].key
+        if self.aliases[name] != .json { self.aliases[name] = item.kind == .json ? .json : .unknown }
+    }
+
+    // MARK: Expressions
+
+    /// The precedence of the next token as an operator after an operand, or 0 if it is none.
+    private var precedence: Int {
+        switch self.peek() {
+        case "or": 1
+        case "and": 2
+        case "=", "==", "<>", "!=", "is", "in", "between", "like", "glob", "match", "regexp", "isnull", "notnull": 4
+        case "not": ["in", "between", "like", "glob", "match", "regexp", "null"].contains(self.peek(1)) ? 4 : 0
+        case "<", "<=", ">", ">=": 5
+        case "escape": 6
+        case "&", "|", "<<", ">>": 7
+        case "+", "-": 8
+        case "*", "/", "%": 9
+        case "||", "->", "->>": 10
+        case "collate": 11
+        default: 0
+        }
+    }
+
+    /// Parses an expression whose operators have a higher precedence than `minimum`. Takes no token if none begins.
+    private mutating func expression(above minimum: Int = 0) -> SQLExpression {
+        self.depth += 1
+        defer { self.depth -= 1 }
+        guard self.depth <= Self.maximumDepth else {
+            self.rules.reject("the statement is nested too deeply to check its comparisons")
+            self.position = self.tokens.count
+            return SQLExpression()
+        }
+        var left = self.operand()
+        while !left.pieces.isEmpty, case let precedence = self.precedence, precedence > minimum {
+            if precedence == 4 {
+                left = self.equality(after: left)
+                continue
+            }
+            let (operation, sign) = (self.peek(), self.take())
+            let right = operation == "collate" ? self.take() : self.expression(above: precedence)
+            if precedence == 5, let changed = self.rules.order(left, operation, right) {
+                left = changed
+                continue
+            }
+            left.append(sign)
+            left.append(right)
+            switch operation {
+            case "collate": break
+            case "->>": left.become(.json, isSimple: left.isSimple && right.isSimple)
+            case "->", "||": left.become(.unknown, isSimple: left.isSimple && right.isSimple)
+            default: left.become(.number)
+            }
+        }
+        return left
+    }
+
+    /// Parses an operator with the precedence of `=`, and its further operands.
+    private mutating func equality(after left: SQLExpression) -> SQLExpression {
+        var whole = left
+        whole.become(.number)
+        var isNegated = self.take("not", into: &whole)
+        let operation = self.peek()
+        whole.append(self.take())
+        switch operation {
+        case "null", "isnull", "notnull": return whole
+        case "between":
+            let lower = self.expression(above: 2)
+            whole.append(lower)
+            guard self.take("and", into: &whole) else { return whole }
+            let upper = self.expression(above: 4)
+            whole.append(upper)
+            return self.rules.between(left, lower, upper, isNegated: isNegated) ?? whole
+        case "in":
+            guard self.peek() == "(" else { return whole }
+            var list = self.group()
+            whole.append(list.whole)
+            if !list.isQuery, list.items.contains(where: { $0.kind == .json }) { list.whole.kind = .json }
+            return self.rules.equality(left, isNegated ? "not in" : "in", list.whole, isNegated: isNegated) ?? whole
+        case "is":
+            isNegated = self.take("not", into: &whole)
+            if self.take("distinct", into: &whole), self.take("from", into: &whole) { isNegated.toggle() }
+        default: isNegated = operation == "<>" || operation == "!="
+        }
+        let right = self.expression(above: 4)
+        whole.append(right)
+        guard ["=", "==", "<>", "!=", "is"].contains(operation) else { return whole }
+        let sign = operation == "is" && isNegated ? "is not" : operation
+        return self.rules.equality(left, sign, right, isNegated: isNegated) ?? whole
+    }
+
+    private mutating func operand() -> SQLExpression {
+        guard let token = self.token else { return SQLExpression() }
+        switch (token.kind, self.peek()) {
+        case (.number, _), (.literal, _), (.parameter, _), (_, "null"):
+            var constant = self.take()
+            constant.kind = token.kind == .number ? .number : token.kind == .word ? .settled : .unknown
+            constant.isSimple = true
+            return constant
+        case (_, "not"), (_, "-"), (_, "~"), (_, "+"):
+            var whole = self.take()
+            let operand = self.expression(above: token.key == "not" ? 2 : 11)
+            whole.append(operand, isResult: token.key == "+")
+            whole.kind = token.key != "+" ? .number : operand.kind == .column ? .unknown : operand.kind
+            (whole.isSimple, whole.name) = token.key == "+" ? (operand.isSimple, operand.name) : (false, nil)
+            return whole
+        case (_, "("):
+            var group = self.group()
+            guard !group.isQuery else { return group.whole }
+            if group.items.count == 1 {
+                (group.whole.kind, group.whole.isSimple) = (group.items[0].kind, group.items[0].isSimple)
+                group.whole.name = group.items[0].name
+            } else {
+                group.whole.become(.settled)
+                group.whole.items = group.items
+            }
+            return group.whole
+        case (_, "case"): return self.caseExpression()
+        default:
+            guard self.isAtName else { return SQLExpression() }
+            if self.peek(1) == "(" { return self.call(token.key) }
+            var (whole, name) = (self.take(), token.key)
+            while self.take(".", into: &whole) {
+                name = self.token?.key ?? ""
+                whole.append(self.take())
+            }
+            (whole.kind, whole.isSimple, whole.name) = (self.aliases[name] ?? .column, true, name)
+            return whole
+        }
+    }
+
+    private mutating func call(_ function: String) -> SQLExpression {
+        var whole = self.take()
+        let group = self.group()
+        let arguments = group.isQuery ? [] : group.items
+        whole.append(group.whole, isResult: !group.isQuery && ["coalesce", "ifnull", "json_each"].contains(function))
+        if self.peek() == "as", ["(", "not", "materialized"].contains(self.peek(1)) {
+            // These are the columns of a common table.
+            for name in arguments.compactMap(\.name) { self.aliases[name] = self.aliases[name] ?? .unknown }
+        }
+        if self.peek(1) == "(", self.take("filter", into: &whole) { whole.append(self.group().whole) }
+        if self.take("over", into: &whole) { whole.append(self.peek() == "(" ? self.group().whole : self.take()) }
+        switch function {
+        case "cast": whole.kind = .settled
+        case "json_each": whole.name = function
+        case "json_extract", "jsonb_extract": whole.become(.json, isSimple: arguments.allSatisfy(\.isSimple))
+        case "coalesce", "ifnull", "iif", "max", "min", "nullif":
+            if arguments.contains(where: { $0.kind == .json }) { whole.kind = .json }
+            return self.rules.call(function, arguments) ?? whole
+        default: if Self.numericFunctions.contains(function) { whole.kind = .number }
+        }
+        return whole
+    }
+
+    /// Parses CASE. If it compares a value and one of these comparisons changes, all of them become conditions.
+    private mutating func caseExpression() -> SQLExpression {
+        var whole = self.take()
+        var (searched, hasChanged) = (whole, false)
+        let base = self.expression()
+        whole.append(base)
+        while self.take("when", into: &whole) {
+            let value = self.expression()
+            var result = SQLExpression()
+            self.take("then", into: &result)
+            result.append(self.expression())
+            if self.take("else", into: &result) { result.append(self.expression()) }
+            whole.append(value)
+            whole.append(result)
+            guard !base.pieces.isEmpty else { continue }
+            let changed = self.rules.equality(base, "=", value)
+            hasChanged = hasChanged || changed != nil
+            searched.append(" WHEN ")
+            searched.append(changed ?? "\(base) = \(value) ")
+            searched.append(result)
+        }
+        if hasChanged { whole = searched }
+        self.take("end", into: &whole)
+        return whole
+    }
+}

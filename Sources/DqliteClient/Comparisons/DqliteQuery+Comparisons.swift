@@ -1,0 +1,32 @@
+extension DqliteQuery {
+    /// Returns the query that the node must run so that a `Decimal`, `Date`, or `UUID` compares as it does in Swift, or
+    /// `nil` if this query does so already. Throws an error if no query can.
+    func withRightComparisons() throws(DqliteError) -> DqliteQuery? {
+        guard !self.bindings.types.isEmpty, self.bindings.problem == nil else { return nil }
+        let outline = SQLOutline(self.sql)
+        guard outline.compares, self.bindings.types.contains(where: { $0.type.mayMatter(in: outline) }) else {
+            return nil
+        }
+        let (tokens, valueCount) = SQLToken.all(in: self.sql)
+        // The node rejects a single statement with too many values.
+        guard self.bindings.count <= valueCount || SQLScanner(self.sql).hasSeveralStatements else { return nil }
+        var parser = ComparisonParser(tokens, self.bindings)
+        let pieces = parser.parse().pieces
+        if let problem = parser.rules.problem { throw DqliteError(.invalidQuery, message: problem) }
+        guard parser.rules.hasChanged else { return nil }
+        var query = DqliteQuery(unsafeSQL: "", isReadOnly: self.isReadOnly)
+        for piece in pieces {
+            switch piece {
+            case .sql(let sql): query.sql += sql
+            case .value(let value):
+                query.sql += "?"
+                query.bindings.append(value)
+            case .number(let text):
+                // Without an affinity, the number leaves the other operand as it is, so its index remains usable.
+                query.sql += "(+CAST(? AS NUMERIC))"
+                query.bindings.append(.text(text))
+            }
+        }
+        return query
+    }
+}

@@ -1,0 +1,45 @@
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
+
+/// A form that stores a `Decimal` as an INTEGER, in its smallest unit. SQLite compares, sorts, and adds it exactly.
+///
+/// ``DqliteForm/Cents`` has two decimal places. For another unit, declare your own form:
+/// ```swift
+/// enum Satoshis: DqliteFixedPointForm { static let decimalPlaces = 8 }
+/// ```
+public protocol DqliteFixedPointForm: DqliteStoredForm where Value == Decimal {
+    /// The number of digits after the point, from 0 to 18.
+    static var decimalPlaces: Int { get }
+}
+
+extension DqliteFixedPointForm {
+    /// Encodes the number of units. The statement fails if the value has more decimal places, or is too large.
+    public static func encode(_ value: Decimal, into bindings: inout DqliteBindings) {
+        guard let units = DecimalText("\(value)e\(self.decimalPlaces)").flatMap({ Int64($0.text) }) else {
+            return bindings.appendUnencodable(
+                "the Decimal has more than \(self.decimalPlaces) decimal places, or does not fit into an INTEGER")
+        }
+        bindings.append(.integer(units))
+    }
+
+    /// Decodes an INTEGER.
+    public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Decimal {
+        guard case .integer(let units) = cell.content else { throw cell.mismatch(as: Decimal.self) }
+        guard let value = DecimalText("\(units)e\(-self.decimalPlaces)")?.decimal else {
+            throw cell.mismatch(.outOfRange, as: Decimal.self)
+        }
+        return value
+    }
+}
+
+extension DqliteForm {
+    /// An INTEGER with hundredths, such as 1999 for 19.99.
+    public enum Cents: DqliteFixedPointForm {
+        public typealias Value = Decimal
+
+        public static let decimalPlaces = 2
+    }
+}
