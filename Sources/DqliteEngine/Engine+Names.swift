@@ -10,9 +10,15 @@ extension Engine {
                 guard let database = state.databases[key]?.database else {
                     return state.checkpoints[key]?.needsFile == true
                 }
-                return database.exists
-                    && database.state.withLock { $0.digests.digest(at: LogIndex(.max)) } != DigestHistory.blank
+                return !database.isEmpty
             }.sorted().map(\.name)
         }
+    }
+}
+
+extension Database {
+    /// Whether the database does not exist, was deleted, or has no tables and no settings.
+    var isEmpty: Bool {
+        !self.exists || self.state.withLock { $0.digests.digest(at: LogIndex(.max)) } == DigestHistory.blank
     }
 }

@@ -312,6 +312,7 @@ public final class Engine: Sendable {
                 names.insert(DatabaseKey(open.database.name))
             }
         }
+        if names.count >= self.configuration.maximumDatabases { names.subtract(self.releaseDeletedDatabases()) }
         // An earlier write may have created the database since the caller looked.
         guard names.count < self.configuration.maximumDatabases || names.contains(key) else {
             throw EngineError(
@@ -337,11 +338,16 @@ public final class Engine: Sendable {
     ) throws(EngineError) -> EngineSession {
         let name = try DatabaseName(text)
         let key = DatabaseKey(name.file)
+        var retired: [EngineSession] = []
+        defer { for session in retired { session.close {} } }
         return try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
-            let open = state.databases.count { $0.value.sessions > 0 }
-            if open >= self.configuration.maximumDatabases, state.databases[key]?.sessions ?? 0 == 0 {
-                throw Self.tooManyDatabases(open)
+            let limit = self.configuration.maximumDatabases
+            if state.databases.count(where: { $0.value.sessions > 0 }) >= limit,
+                state.databases[key]?.sessions ?? 0 == 0
+            {
+                let open = Self.retireSessions(below: limit, &state, into: &retired)
+                if open >= limit { throw Self.tooManyDatabases(open) }
             }
             let database = try self.database(named: name.file, &state)
             try database.checkDamage()

@@ -27,6 +27,8 @@ package protocol StorageSession: AnyObject, Sendable {
     var isOver: Bool { get }
     var wantsWriteLock: Bool { get }
     func beginWriteSession() -> UInt64?
+    func claim() -> Bool
+    func endClaim()
     func resume()
     func interrupt()
     func close(completion: @escaping @Sendable () -> Void)
@@ -35,6 +37,10 @@ package protocol StorageSession: AnyObject, Sendable {
 extension EngineSession: StorageSession {}
 
 extension StorageSession {
+    /// A storage that never closes idle sessions needs no claims.
+    package func claim() -> Bool { true }
+    package func endClaim() {}
+
     /// Runs Query or QuerySQL on the event loop if it is certain to be short, and replaces the contents of `response`
     /// with the whole response.
     ///

@@ -30,7 +30,7 @@ package struct Caller: Sendable {
         try self.authorize(.open(OpenRequest(name: database)))
         let storage = try self.node.storage.openSession(
             database: database, encoding: self.encoding, isStateless: isStateless, connection: self.connection)
-        return ClientSession(storage, database: database, caller: self)
+        return ClientSession(storage, database: database, caller: self, isStateless: isStateless)
     }
 
     /// Returns the response to a request that needs no session.

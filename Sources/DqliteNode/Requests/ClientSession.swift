@@ -22,11 +22,18 @@ package final class ClientSession: Sendable {
     package let database: String
     private let storage: any StorageSession
     private let caller: Caller
+    private let isStateless: Bool
     private let check = Mutex(Check())
 
-    init(_ storage: any StorageSession, database: String, caller: Caller) {
-        (self.storage, self.database, self.caller) = (storage, database, caller)
+    init(_ storage: any StorageSession, database: String, caller: Caller, isStateless: Bool = false) {
+        (self.storage, self.database, self.caller, self.isStateless) = (storage, database, caller, isStateless)
     }
+
+    /// Keeps a stateless session open until its next request runs. Returns `false` if the engine has closed the idle
+    /// session for the sake of another database. Open a new one then.
+    func claim() -> Bool { !self.isStateless || self.storage.claim() }
+
+    private func endClaim() { if self.isStateless { self.storage.endClaim() } }
 
     /// Whether the engine has closed the session, to stop or to install a snapshot. Close the connection then, because
     /// only a new one can open the new databases.
@@ -52,6 +59,7 @@ package final class ClientSession: Sendable {
         _ kind: RequestKind, revision: UInt8 = 0, body: ByteBuffer, context: RequestContext, sink: any ResponseSink,
         immediately: (any StorageSession) -> Bool = { _ in false }
     ) throws(EngineError) -> Bool {
+        defer { self.endClaim() }
         var checked = context
         try self.caller.authorize(kind, in: self.database, context: &checked)
         let context = checked
@@ -107,14 +115,17 @@ package final class ClientSession: Sendable {
             return check.number
         }
         let cluster = self.caller.node.cluster
+        // The engine takes the session for idle during the check.
+        _ = self.claim()
         cluster.confirmFreshness(within: context.staleness ?? .zero, including: context.minimumIndex) { result in
             let isPrompt = self.check.withLock { check in
                 guard check.number == number, check.isAsking, case .success = result else { return false }
                 check.isConfirmed = true
                 return true
             }
-            if isPrompt { return }
+            if isPrompt { return self.endClaim() }
             self.caller.eventLoop.execute {
+                defer { self.endClaim() }
                 guard self.check.withLock({ $0.number == number && $0.sink.take() != nil }) else { return }
                 if case .failure(let error) = result { return sink.failure(error) }
                 start()

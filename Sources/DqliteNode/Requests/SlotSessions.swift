@@ -22,15 +22,19 @@ package struct SlotSessions<Sink: SessionSink>: Sendable {
     /// The sink of a slot, or `nil` if it has no session.
     package subscript(slot: Slot) -> Sink? { self.sinks[slot] }
 
-    /// Returns the sink for a statement, and opens a session if the slot has none for its database.
+    /// Returns the sink for a statement, and opens a session if the slot has none for its database. Run the
+    /// statement next.
     package mutating func sink(
         for envelope: RequestEnvelope, in slot: Slot, make: (ClientSession, Slot) -> Sink
     ) throws(EngineError) -> Sink {
         let name = envelope.header.database.isEmpty ? self.database : envelope.header.database
-        if let sink = self.sinks[slot], envelope.sessionID != 0 || sink.session.database.hasSameBytes(as: name ?? "") {
+        if let sink = self.sinks[slot], envelope.sessionID != 0 || sink.session.database.hasSameBytes(as: name ?? ""),
+            sink.session.claim()
+        {
             return sink
         }
         let sink = make(try self.openSession(name, envelope), slot)
+        _ = sink.session.claim()
         self.sinks.updateValue(sink, forKey: slot)?.session.close()
         return sink
     }
