@@ -126,7 +126,9 @@ final class ResultSink: SessionSink, PausedResult {
             state.window.end()
             guard error.code == FailureCode.interrupted, let reason = state.reason else { return error }
             var error = error
-            (error.code, error.message) = (reason.code, reason.message)
+            error.message = reason.message
+            // Clients repeat an aborted request on the next leader, and ask it for the rows of an interrupted write.
+            if reason.code != FailureCode.abort || error.outcome == .notCommitted { error.code = reason.code }
             return error
         }
         self.end(with: self.amend(error.response))

@@ -157,7 +157,7 @@ struct LifecycleTests {
                 await node.group.triggerGracefulShutdown()
                 var last: DqliteFrame?
                 while let frame = try await connection.frame() { last = frame }
-                #expect(try last?.message(FailureResponse.self).code == FailureCode.interrupted)
+                #expect(try last?.message(FailureResponse.self).code == FailureCode.abort)
             }
         }
     }

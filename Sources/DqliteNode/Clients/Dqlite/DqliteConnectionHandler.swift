@@ -109,7 +109,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let event = event as? ShutdownEvent {
             self.machine.drain()
-            if event == .interrupt { self.database?.session.interrupt() }
+            if event == .interrupt { self.database?.interrupt(reason: .isShuttingDown) }
             self.closeIfDrained(context: context)
         }
         context.fireUserInboundEventTriggered(event)

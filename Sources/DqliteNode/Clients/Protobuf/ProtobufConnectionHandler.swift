@@ -120,7 +120,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             for job in self.machine.drain() { self.write(EngineError.isShuttingDown.response, to: job) }
             for slot in self.machine.runningSlots
             where event == .interrupt || self.machine.job(in: slot)?.envelope.header.awaitsChange == true {
-                self.sessions?[slot]?.interrupt(reason: .interrupted("the node is shutting down"))
+                self.sessions?[slot]?.interrupt(reason: .isShuttingDown)
             }
             self.flushIfNeeded()
             self.closeIfDrained()
