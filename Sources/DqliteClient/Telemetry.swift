@@ -43,7 +43,6 @@ final class Telemetry: Sendable {
             attributes["db.query.text"] = sql.map { String($0.prefix(Self.maximumTextLength)) }
         }
         defer {
-            span?.end()
             self.metrics[operation]?.calls.increment()
             self.metrics[operation]?.duration.recordNanoseconds((NIODeadline.now() - start).nanoseconds)
         }
@@ -51,7 +50,17 @@ final class Telemetry: Sendable {
             () -> Result<Value, Failure> in
             do throws(Failure) { return .success(try await body()) } catch { return .failure(error) }
         }
-        if case .failure(let error) = result { self.record(error, of: operation, in: span) }
+        let now = DefaultTracerClock.now
+        let end: @Sendable ((any Error)?) -> Void = { error in
+            if let error { self.record(error, of: operation, in: span) }
+            span?.end(at: now)
+        }
+        switch result {
+        case .failure(let error): end(error)
+        case .success(let value):
+            // A query can still fail after its first rows.
+            if operation == .query, let rows = value as? DqliteRowSequence { rows.onEnd(end) } else { end(nil) }
+        }
         return try result.get()
     }
 

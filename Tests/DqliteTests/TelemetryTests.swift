@@ -43,4 +43,25 @@ struct TelemetryTests {
         let failed = [("operation", "execute"), ("error", "SQLITE_CONSTRAINT_UNIQUE")]
         #expect(try metrics.expectCounter("dqlite_client_calls_failed", failed).totalValue == 1)
     }
+
+    @Test func queryThatFailsAfterItsFirstRowsCounts() async throws {
+        let (tracer, metrics) = (InMemoryTracer(), TestMetrics())
+        let query: DqliteQuery = """
+            WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)
+            SELECT zeroblob(100000), iif(i < 100, 0, json('{' || i)) FROM n
+            """
+        try await withTracer(tracer) {
+            try await withMetricsFactory(metrics) {
+                try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, database in
+                    tracer.clearFinishedSpans()
+                    for try await _ in try await database.query(query) { break }
+                    let rows = try await database.query(query)
+                    await #expect(throws: DqliteError.self) { try await rows.collect() }
+                }
+            }
+        }
+        #expect(tracer.finishedSpans.map { $0.attributes.get("error.type") } == [nil, .string("SQLITE_ERROR")])
+        let failed = [("operation", "query"), ("error", "SQLITE_ERROR")]
+        #expect(try metrics.expectCounter("dqlite_client_calls_failed", failed).totalValue == 1)
+    }
 }

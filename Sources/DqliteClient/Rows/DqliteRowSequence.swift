@@ -41,6 +41,12 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         self.source = .collected(rows)
     }
 
+    /// Calls `body` once, with the error if the query fails, when no further rows will arrive. Call this before the
+    /// program has the rows.
+    func onEnd(_ body: @escaping @Sendable ((any Error)?) -> Void) {
+        if case .stream(let source) = self.source { source.onEnd(body) } else { body(nil) }
+    }
+
     /// Iterates over the rows.
     public struct AsyncIterator: AsyncIteratorProtocol {
         /// The rows, or `nil` if all of them are in memory.

@@ -9,6 +9,8 @@ final class RowSource: Sendable {
 
     init(_ iterator: sending RowIterator) { self.iterator = Mutex(iterator) }
 
+    func onEnd(_ body: @escaping @Sendable ((any Error)?) -> Void) { self.iterator.withLock { $0?.onEnd = body } }
+
     /// Returns the iterator, or `nil` if it was taken before.
     func makeIterator() -> sending RowIterator? {
         let iterator = self.iterator.withLock { iterator -> sending RowIterator? in
@@ -47,6 +49,8 @@ final class RowIterator {
     private var isAtEnd = false
     /// The statement that returned the rows.
     var origin: RowOrigin?
+    /// Called once, with the error if the query fails.
+    var onEnd: (@Sendable ((any Error)?) -> Void)?
 
     init(stream: ResponseStream, encoding: WireEncoding, window: Int, wantsDeclaredTypes: Bool = false) {
         self.stream = stream
@@ -56,6 +60,7 @@ final class RowIterator {
     }
 
     deinit {
+        self.onEnd?(nil)
         guard !self.isAtEnd else { return }
         if self.stream.cancel(), let origin = self.origin, origin.isReadOnly != true {
             origin.transaction?.abandoned(origin.sql)
@@ -117,6 +122,7 @@ final class RowIterator {
             self.parts = try await self.stream.next()[...]
         } catch {
             self.isAtEnd = true
+            self.onEnd.take()?(error)
             guard let origin = self.origin else { throw error }
             self.origin?.lease = nil
             origin.transaction?.failed(error, sql: origin.sql)
@@ -124,6 +130,7 @@ final class RowIterator {
         }
         if self.parts.isEmpty {
             self.isAtEnd = true
+            self.onEnd.take()?(nil)
             self.origin?.lease = nil
         }
     }
@@ -142,6 +149,7 @@ final class RowIterator {
             self.isAtEnd = true
             let violation = DqliteError.protocolViolation("\(error)", underlying: error)
             self.stream.violation(violation)
+            self.onEnd.take()?(violation)
             throw self.within(violation)
         }
     }
