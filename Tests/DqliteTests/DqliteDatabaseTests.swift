@@ -128,6 +128,15 @@ struct DqliteDatabaseTests {
         }
     }
 
+    @Test func missingParentOfDataDirectoryIsExplained() async throws {
+        try await withTemporaryDirectory { directory in
+            let configuration = DqliteConfiguration(dataDirectory: directory + "/volume/data")
+            let database = DqliteDatabase("main", configuration: configuration, logger: Copies.logger)
+            let error = await #expect(throws: DqliteNodeError.self) { try await database.run() }
+            #expect(error?.message.contains("create its parent directory") == true)
+        }
+    }
+
     @Test func errorsPreventStart() async throws {
         try await withTemporaryDirectory { path in
             let invalid = DqliteConfiguration.file(path + "/missing")

@@ -34,7 +34,10 @@ final class DataDirectory: Sendable {
     /// Locks the directory, and creates it if it is missing.
     init(path: String) throws(DqliteNodeError) {
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else {
-            throw DqliteNodeError(.dataDirectory, "cannot create the directory \(path): \(lastSystemError())")
+            // Creating the parents would hide a volume that is not mounted.
+            let advice = errno == ENOENT ? "; create its parent directory, or mount its volume" : ""
+            let reason = lastSystemError()
+            throw DqliteNodeError(.dataDirectory, "cannot create the directory \(path): \(reason)\(advice)")
         }
         // A new name is durable only after its directory is synced. The node may have no right to read that directory,
         // if an administrator has created the data directory in it.

@@ -12,7 +12,7 @@ extension Setting {
 
     static let dataDirectory = Setting(
         "data-dir", property: "dataDirectory", variable: "DQLITE_DATA", rejectsEmptyVariable: true,
-        help: "The directory for the node's data. The node creates it if it does not exist."
+        help: "The directory for the node's data. The node creates it if needed, but not its parent."
     ) { value, settings in
         let keepsLiteral = value.literal != value.text && SmallFile.exists(value.literal)
         settings.node.dataDirectory = keepsLiteral ? value.literal : value.text
