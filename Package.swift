@@ -148,7 +148,7 @@ let package = Package(
         .target(
             name: "DqliteTesting",
             dependencies: [
-                "DqliteClient", "DqliteNode",
+                "Dqlite", "DqliteClient", "DqliteNode",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),

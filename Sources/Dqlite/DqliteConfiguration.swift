@@ -24,6 +24,9 @@ public struct DqliteConfiguration: Sendable {
     public var node: DqliteNodeConfiguration
     /// The time limit for a call, including all retries. ``DqliteCallOptions`` can override it for a single call.
     public var callTimeout: Duration = .seconds(5)
+    /// How long a planned change of the leader, or a graceful shutdown, waits for the closures of
+    /// ``DqliteDatabase/whileLeading(_:)``. The cluster serves calls in the meantime.
+    public var handoverTimeout: Duration = .seconds(4)
     /// The settings of the client. The database replaces the seeds, the name, and the `callTimeout` in them. By
     /// default, the client accepts the largest row that a node can send, and connects with the node's
     /// ``DqliteNodeConfiguration/dial`` and ``DqliteNodeConfiguration/tls``.

@@ -1,3 +1,4 @@
+import DqliteClient
 import DqliteNode
 import ServiceLifecycle
 
@@ -9,38 +10,68 @@ extension DqliteDatabase {
     ///     for try await mails in database.observe({ try await $0.unsentMails().collect() }) { try await send(mails) }
     /// }
     /// ```
-    /// The first run waits for the migrations. On one copy, a run begins only after the previous one has returned. Runs
-    /// on two copies can overlap, because a former leader may be frozen, may not know of its successor yet, or may be
-    /// slow to stop. Make the work safe to repeat, or claim it in a transaction.
+    /// The first run waits for the migrations. Writes in the closure wait up to 10 minutes for the write lock or for
+    /// space, unless their options have a timeout. After a temporary error of the database, the closure runs again.
+    ///
+    /// A planned change of the leader, or a graceful shutdown, waits up to ``DqliteConfiguration/handoverTimeout`` for
+    /// the closure to finish the current result of its live queries, or to delete its current row. After a failure or
+    /// a freeze, runs on two copies can overlap, so make the work safe to repeat. On one copy, a run begins only after
+    /// the previous one has returned. `docs/background.md` has the details.
     ///
     /// Returns when the task is canceled, a graceful shutdown begins, or the database stops.
     ///
-    /// - Throws: The error of the closure, unless it was canceled, or that of ``run()`` if the database cannot start.
+    /// - Throws: Any other error of the closure while this copy leads, or that of ``run()`` if the database has failed.
     public func whileLeading(_ body: @escaping @Sendable () async throws -> Void) async throws {
         do {
-            try await cancelWhenGracefulShutdown {
-                try await self.waitUntilReady()
-                try await self.lead(body)
+            try await self.waitUntilReady()
+        } catch {
+            if error is CancellationError || (error as? DqliteError)?.code == .clientIsShutDown { return }
+            throw error
+        }
+        var doneTerm: UInt64?
+        while let term = await self.beginRun(after: doneTerm) {
+            do {
+                if try await self.lead(in: term, body) { doneTerm = term }
+            } catch {
+                if self.node.leaderWork.term == term { throw error }
             }
-        } catch is CancellationError {
-            return
         }
     }
 
-    private func lead(_ body: @escaping @Sendable () async throws -> Void) async throws {
-        var lastTerm: UInt64?
-        for await leadership in self.node.leadership where leadership.isServing && leadership.term != lastTerm {
-            lastTerm = leadership.term
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask {
-                    for await now in self.node.leadership where !now.isServing || now.term != leadership.term { return }
-                }
-                group.addTask {
-                    do { try await body() } catch { if !Task.isCancelled { throw error } }
-                }
-                defer { group.cancelAll() }
-                try await group.next()
+    /// Waits until the closure may run, and returns the term, or `nil` if it may never run again.
+    private func beginRun(after doneTerm: UInt64?) async -> UInt64? {
+        let work = self.node.leaderWork
+        return await cancelWhenGracefulShutdown { () -> UInt64? in
+            for await state in work.changes {
+                if Task.isCancelled || Task.isShuttingDownGracefully { break }
+                if let term = state.term, term != doneTerm, work.beginRun(in: term) { return term }
             }
+            return nil
+        }
+    }
+
+    /// Runs the closure until the leadership ends or has to end. Returns `true` if the closure has returned by itself.
+    private func lead(in term: UInt64, _ body: @escaping @Sendable () async throws -> Void) async throws -> Bool {
+        let work = self.node.leaderWork
+        let run = WorkerRun(on: self.client) { work.term == term ? self.node.runningAddress : nil }
+        return try await withThrowingTaskGroup(of: Bool.self) { group in
+            group.addTask { try await run.perform(body) }
+            group.addTask {
+                for await state in work.changes where state.term != term { break }
+                return false
+            }
+            group.addTask {
+                await cancelWhenGracefulShutdown { for await state in work.changes where state.handovers > 0 { break } }
+                if !Task.isCancelled { await run.finish(within: self.configuration.handoverTimeout) }
+                return false
+            }
+            // The node does not wait for a closure that ignores its cancellation, but the group does.
+            defer {
+                group.cancelAll()
+                run.end()
+                work.endRun()
+            }
+            return try await group.next() ?? false
         }
     }
 }

@@ -21,8 +21,8 @@ public final class DqliteDatabase: Service {
     /// ``DqliteClient/withConnection(options:file:line:_:)``.
     public let client: DqliteClient
     private let name: String
-    private let configuration: DqliteConfiguration
-    let node: DqliteNode
+    let configuration: DqliteConfiguration
+    package let node: DqliteNode
     /// Whether this service runs the node. If not, the service of another database runs it.
     private let runsNode: Bool
     private let migrations: DqliteMigrations
@@ -104,6 +104,15 @@ public final class DqliteDatabase: Service {
     /// A token for everything that this copy has written and read so far. A local read with it sees all of that on any
     /// copy.
     public var readToken: DqliteReadToken { self.client.readToken }
+
+    /// Applies migrations that the database lacks, after those of the initializer. See
+    /// ``DqliteClient/migrate(_:timeout:file:line:)``.
+    public func migrate(
+        _ migrations: DqliteMigrations, timeout: Duration = .seconds(600), file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) {
+        if self.isMigrating { try await self.awaitMigrations(DqliteCallOptions(timeout: timeout), file, line) }
+        try await self.client.migrate(migrations, timeout: timeout, file: file, line: line)
+    }
 
     // MARK: Other databases
 
@@ -245,7 +254,7 @@ public final class DqliteDatabase: Service {
         let own = self.node.runningAddress ?? address
         // A node that is being repaired does not know the leader yet.
         if self.runsNode { self.client.setMembers(own: own, others: self.node.formerAddresses) }
-        async let running: Void = self.client.run()
+        async let running: Void = self.runClientUntilShutdown()
         do {
             try await self.prepare()
             self.readiness.succeed(())
@@ -254,6 +263,17 @@ public final class DqliteDatabase: Service {
             guard error.code == .clientIsShutDown else { throw error }
         }
         await running
+    }
+
+    /// Runs the client until the task is canceled, or until the closures of ``whileLeading(_:)`` no longer need it
+    /// after a graceful shutdown.
+    private func runClientUntilShutdown() async {
+        await withDiscardingTaskGroup { group in
+            group.addTask { await self.client.runUntilCanceled() }
+            try? await gracefulShutdown()
+            if self.runsNode { await self.node.leaderWork.stop() }
+            group.cancelAll()
+        }
     }
 
     /// Waits for a leader that serves this database, and applies the migrations.

@@ -1,3 +1,4 @@
+public import Dqlite
 @_exported public import DqliteClient
 public import DqliteNode
 public import Logging
@@ -28,18 +29,24 @@ public final class DqliteTestCluster: Sendable {
             [UInt64: (node: DqliteNode, group: ServiceGroup, task: Task<Void, any Error>, address: DqliteAddress)] = [:]
         /// The tasks of killed nodes, which still have to close their files.
         var killed: [UInt64: Task<Void, any Error>] = [:]
+        /// The last database of each node, which may have stopped.
+        var databases: [UInt64: DqliteDatabase] = [:]
     }
 
     private let state = Mutex(State())
     private let directory: String
     private let network = ClusterNetwork()
     private let configure: @Sendable (inout DqliteNodeConfiguration) -> Void
+    /// The program that runs with each node, or `nil` if the nodes run by themselves.
+    private let program: TestProgram?
     private let logger: Logger
 
     private init(
-        directory: String, configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void, logger: Logger
+        directory: String, program: TestProgram?,
+        configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void, logger: Logger
     ) {
         self.directory = directory
+        self.program = program
         self.configure = configure
         self.logger = logger
     }
@@ -55,15 +62,26 @@ public final class DqliteTestCluster: Sendable {
         configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void = { _ in },
         _ body: (DqliteTestCluster) async throws -> Value
     ) async throws -> Value {
+        try await self.run(nodes: count, program: nil, logger: logger, configure: configure, body)
+    }
+
+    private static func run<Value: Sendable>(
+        nodes count: Int, program: TestProgram?, logger: Logger,
+        configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void,
+        _ body: (DqliteTestCluster) async throws -> Value
+    ) async throws -> Value {
         guard count > 0 else { throw DqliteError(.invalidConfiguration, message: "a cluster needs at least one node") }
         let directory = FileManager.default.temporaryDirectory.appendingPathComponent(
             "dqlite-cluster-\(UUID().uuidString)"
         ).path
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-        let cluster = DqliteTestCluster(directory: directory, configure: configure, logger: logger)
+        let cluster = DqliteTestCluster(directory: directory, program: program, configure: configure, logger: logger)
         let result: Result<Value, any Error>
         do {
-            for id in 1...UInt64(count) { try await cluster.start(id) }
+            for id in 1...UInt64(count) {
+                try await cluster.start(id)
+                if program != nil { try await cluster.database(id).waitUntilReady() }
+            }
             try await cluster.waitUntil { status in status.servers.count { $0.role == .voter } == count }
             result = .success(try await body(cluster))
         } catch {
@@ -72,6 +90,7 @@ public final class DqliteTestCluster: Sendable {
         for id in cluster.ids { await cluster.stop(id) }
         for task in cluster.state.withLock({ Array($0.killed.values) }) { _ = await task.result }
         try? FileManager.default.removeItem(atPath: directory)
+        if let failure = program?.failure { throw failure }
         return try result.get()
     }
 
@@ -86,16 +105,59 @@ public final class DqliteTestCluster: Sendable {
         logger: Logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
         _ body: (DqliteTestCluster, DqliteClient) async throws -> Value
     ) async throws -> Value {
-        try await self.with(nodes: count, logger: logger) { configuration in
-            configuration.consensus.heartbeatInterval = .milliseconds(50)
-            configuration.consensus.electionTimeout = .milliseconds(400)
-        } _: { cluster in
+        try await self.with(nodes: count, logger: logger, configure: self.shortenElections) { cluster in
             let configuration = DqliteClientConfiguration(seeds: cluster.addresses, database: "test")
             return try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
                 try await client.migrate(migrations)
                 return try await body(cluster, client)
             }
         }
+    }
+
+    /// Starts a cluster with short election timeouts in which each node belongs to a `DqliteDatabase`, as in the copies
+    /// of a server. The body gets them from ``database(_:)``. Their name is `test`.
+    ///
+    /// ```swift
+    /// try await DqliteTestCluster.withDatabases(migrations: Migrations.all, running: sendMails) { cluster in
+    ///     try await cluster.database(1).addMail(to: "reader@example.org")
+    ///     try await cluster.kill(cluster.leader())
+    /// }
+    /// ```
+    /// - Parameters:
+    ///   - count: The number of nodes. Their IDs start at 1.
+    ///   - migrations: The migrations, for example `Migrations.all`.
+    ///   - logger: The logger of the databases.
+    ///   - configure: Changes the configuration of each database before it starts.
+    ///   - work: Runs as a service beside each database, again after each restart. ``stop(_:)`` shuts it down
+    ///     gracefully before the database, and ``kill(_:)`` cancels it. If it throws, its node stops.
+    ///   - body: The test.
+    /// - Throws: The first error of `work`, or that of the body, of a node that cannot start, or of a migration.
+    public static func withDatabases<Value: Sendable>(
+        nodes count: Int = 3, migrations: DqliteMigrations = DqliteMigrations([]),
+        logger: Logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
+        configure: @escaping @Sendable (inout DqliteConfiguration) -> Void = { _ in },
+        running work: @escaping @Sendable (DqliteDatabase) async throws -> Void = { _ in },
+        _ body: (DqliteTestCluster) async throws -> Value
+    ) async throws -> Value {
+        let program = TestProgram(migrations: migrations, configure: configure, work: work)
+        return try await self.run(
+            nodes: count, program: program, logger: logger, configure: self.shortenElections, body)
+    }
+
+    private static func shortenElections(_ configuration: inout DqliteNodeConfiguration) {
+        configuration.consensus.heartbeatInterval = .milliseconds(50)
+        configuration.consensus.electionTimeout = .milliseconds(400)
+    }
+
+    /// Returns the database of a node. A node has a new one after each restart.
+    ///
+    /// - Throws: An error if the node is not running, or if the cluster was started without databases.
+    public func database(_ id: UInt64) throws -> DqliteDatabase {
+        if let database = self.state.withLock({ $0.nodes[id] == nil ? nil : $0.databases[id] }) { return database }
+        throw DqliteError(
+            .invalidConfiguration,
+            message: self.program == nil
+                ? "the nodes have no databases; start the cluster with withDatabases" : "node \(id) is not running")
     }
 
     /// The IDs of the running nodes.
@@ -126,13 +188,14 @@ public final class DqliteTestCluster: Sendable {
         configuration.dial = { [network] in network.dial(from: id, to: $0, on: $1) }
         configuration.acceptedChannelInitializer = { [network] in try network.accept($0, by: id) }
         self.configure(&configuration)
-        change(&configuration)
-        let node = DqliteNode(configuration: configuration, logger: self.logger)
-        let group = ServiceGroup(services: [node], logger: self.logger)
+        let copy = self.program?.makeCopy(on: configuration, change: change, logger: self.logger)
+        if copy == nil { change(&configuration) }
+        let node = copy?.database.node ?? DqliteNode(configuration: configuration, logger: self.logger)
+        let group = copy?.group ?? ServiceGroup(services: [node], logger: self.logger)
         let task = Task { try await group.run() }
         let bound = try await node.waitUntilReady()
         self.network.setAddress(id, bound)
-        self.state.withLock { $0.nodes[id] = (node, group, task, bound) }
+        self.state.withLock { ($0.nodes[id], $0.databases[id]) = ((node, group, task, bound), copy?.database) }
     }
 
     /// Returns a host on which only one node listens. Otherwise, another program could take the node's port while the

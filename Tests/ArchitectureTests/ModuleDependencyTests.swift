@@ -36,8 +36,8 @@ import Testing
             "Logging", "NIOCore", "ServiceLifecycle",
         ],
         "DqliteTesting": [
-            "DqliteClient", "DqliteNode", "Foundation", "FoundationEssentials", "Logging", "NIOCore", "NIOPosix",
-            "ServiceLifecycle",
+            "Dqlite", "DqliteClient", "DqliteNode", "Foundation", "FoundationEssentials", "Logging", "NIOCore",
+            "NIOPosix", "ServiceLifecycle",
         ],
         "DqliteCommand": [
             "ArgumentParser", "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode", "DqliteTransport",

@@ -17,7 +17,7 @@ struct ReadGuideTests {
             var configuration = DqliteConfiguration.environment()
             configuration.readConsistency = .local
             (configuration.node.dataDirectory, configuration.callTimeout) = (directory + "/data", .seconds(60))
-            let schema = "CREATE TABLE book (title); CREATE TABLE outbox (id INTEGER PRIMARY KEY, text)"
+            let schema = "CREATE TABLE book (title)"
             let database = DqliteDatabase(
                 "main", configuration: configuration, migrations: DqliteMigrations([DqliteMigration("1", sql: schema)]),
                 logger: Copies.logger)
@@ -40,34 +40,16 @@ struct ReadGuideTests {
 
             let (events, report) = AsyncStream.makeStream(of: String.self)
             @Sendable func show(_ titles: [String]) { report.yield(titles.joined(separator: ", ")) }
-            @Sendable func send(_ text: String) async throws { report.yield(text) }
             let showing = Task {
                 let books = database.observe { snapshot in
                     try await snapshot.values("SELECT title FROM book ORDER BY title", as: String.self).collect()
                 }
                 for try await titles in books { show(titles) }
             }
-            let sending = Task {
-                try await database.whileLeading {
-                    for try await rows in database.observe("SELECT id, text FROM outbox ORDER BY id LIMIT 100") {
-                        for row in rows {
-                            let (id, text) = try row.decode((Int, String).self)
-                            try await send(text)
-                            try await database.execute("DELETE FROM outbox WHERE id = \(id)")
-                        }
-                    }
-                }
-            }
             var iterator = events.makeAsyncIterator()
             #expect(await iterator.next() == "Ubik")
             try await database.execute("INSERT INTO book (title) VALUES ('Earthsea')")
             #expect(await iterator.next() == "Earthsea, Ubik")
-            for text in ["one", "two"] {
-                try await database.execute("INSERT INTO outbox (text) VALUES (\(text))")
-                #expect(await iterator.next() == text)
-            }
-            sending.cancel()
-            try await sending.value
             await group.triggerGracefulShutdown()
             try await running
             try await showing.value

@@ -37,6 +37,13 @@ final class Completion<Value: Sendable>: Sendable {
         }
     }
 
+    /// Whether the outcome is available, so that waiting would take no time.
+    var isCompleted: Bool {
+        self.storage.withLock { storage in
+            if case .completed = storage.state { true } else { false }
+        }
+    }
+
     /// Marks the request as sent, or returns `false` if the waiting task was already canceled. In that case, do not
     /// send the request, because the task has already reported that the request was not sent.
     func markSent() -> Bool {

@@ -33,6 +33,8 @@ extension DqliteError {
 /// Decides whether, and when, a call is retried.
 struct Attempts: Sendable {
     let deadline: NIODeadline
+    /// The background work to which a write belongs. Such a write also waits for space.
+    var run: WorkerRun?
     private var backoff: Backoff
     /// The error of the previous attempt if the node was busy.
     private var wasBusy: DqliteError?
@@ -48,7 +50,8 @@ struct Attempts: Sendable {
     ///
     /// - Parameter isIdempotent: Whether it is safe to run the request twice.
     mutating func pause(after error: DqliteError, isIdempotent: Bool, now: NIODeadline) -> Duration? {
-        let isPassing = error.isAboutLeader || error.isBusy || error.code == .tooManyRequests
+        let isPassing =
+            error.isAboutLeader || error.isBusy || error.code == .tooManyRequests || self.run != nil && error.isFull
         guard isPassing, isIdempotent || error.outcome == .notCommitted else { return nil }
         self.wasBusy = error.isBusy ? error : nil
         return self.pause(now: now)

@@ -10,6 +10,8 @@ extension DqliteClient {
     /// The new client shares the connections of this one, and works as long as this one runs. You need neither run nor
     /// close it. If there is nothing to apply, the call takes up to four reads.
     ///
+    /// Migrations that have begun continue if the task is canceled. Calls for the same database wait for them together.
+    ///
     /// - Parameters:
     ///   - name: The name of the database, which is also that of its file. The first committed write creates it.
     ///   - migrations: The migrations, for example `Migrations.all`.
@@ -25,7 +27,11 @@ extension DqliteClient {
         let client = self.sharingConnections(with: name)
         // Migrations may take minutes, so find out first whether there is a leader.
         _ = try await client.onLeader.value("SELECT 1", as: Int.self, file: file, line: line)
-        if !migrations.migrations.isEmpty { try await client.migrate(migrations, file: file, line: line) }
+        do throws(DqliteError) {
+            if try await client.lacks(migrations) { try await self.sharedMigrations.apply(migrations, with: client) }
+        } catch {
+            throw error.at(file: file, line: line)
+        }
         return client
     }
 

@@ -11,7 +11,7 @@ extension DqliteClient: Service {
     public func run() async { await cancelWhenGracefulShutdown { await self.runUntilCanceled() } }
 
     /// Does the same as ``run()``, but ignores a graceful shutdown.
-    func runUntilCanceled() async {
+    package func runUntilCanceled() async {
         guard self.mainDatabase == nil, self.board.begin() else {
             // The other client does the work, or an earlier call.
             while !Task.isCancelled { await self.board.eventLoop.wait(for: .seconds(86_400)) }
@@ -22,6 +22,7 @@ extension DqliteClient: Service {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.updateStore(with: lists) }
             group.addTask { await self.readers.run() }
+            group.addTask { await self.sharedMigrations.run() }
             await self.searchAndWatch(members) { former in group.addTask { await self.watch(former: former) } }
             members.finish()
         }

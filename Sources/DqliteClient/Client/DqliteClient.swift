@@ -21,6 +21,7 @@ public final class DqliteClient: DqliteQueryable {
     let dialer: Dialer
     let board: LeaderBoard
     let readers: Readers
+    let sharedMigrations: SharedMigrations
     /// How current the data of queries must be, or `nil` for the setting of the connections.
     let readConsistency: DqliteCallOptions.ReadConsistency?
     let logger: Logger
@@ -95,6 +96,7 @@ public final class DqliteClient: DqliteQueryable {
         self.dialer = dialer
         self.board = main?.board ?? LeaderBoard(eventLoop: dialer.eventLoopGroup.next())
         self.readers = main?.readers ?? Readers(configuration, dialer: dialer, board: self.board)
+        self.sharedMigrations = main?.sharedMigrations ?? SharedMigrations()
         let configured = configuration.connection.readConsistency
         self.readConsistency = readConsistency ?? (configured?.tokenIndex == nil ? nil : configured)
         self.store = store
@@ -147,6 +149,11 @@ public final class DqliteClient: DqliteQueryable {
     func queryLeader(
         _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
+        if !options.isProtected, let run = WorkerRun.current(for: self), !query.onlyReads {
+            return try await run.protect { () async throws(DqliteError) -> DqliteRowSequence in
+                try await self.queryLeader(query, run.patient(options), file, line)
+            }
+        }
         var options = options
         // A follower can apply an entry before the leader does.
         if self.readers.isUsed {
@@ -162,6 +169,13 @@ public final class DqliteClient: DqliteQueryable {
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
+        if !options.isProtected, let run = WorkerRun.current(for: self) {
+            let result = try await run.protect { () async throws(DqliteError) -> DqliteExecuteResult in
+                try await self.execute(query, options: run.patient(options), file: file, line: line)
+            }
+            try await run.stopIfRowIsDone(by: query, file, line)
+            return result
+        }
         if let telemetry = self.dialer.telemetry, !options.isMeasured {
             return try await telemetry.measure(.execute, sql: query.sql, in: self.configuration.database, file, line) {
                 () async throws(DqliteError) in
@@ -207,10 +221,13 @@ public final class DqliteClient: DqliteQueryable {
         do throws(DqliteError) {
             let isIdempotent = query.onlyReads
             var attempts = try self.begin(options, onlyReads: isIdempotent)
+            let number = isIdempotent ? nil : self.readers.writes.begin()
+            defer { if let number { self.readers.writes.end(number) } }
             while true {
                 let leader = try await self.board.leader(until: attempts.deadline)
                 var options = options
                 do throws(DqliteError) {
+                    try attempts.run?.checkIsOwn(leader)
                     let lease = try await leader.lease(
                         for: isIdempotent ? .read : .write, in: self.configuration.database, until: attempts.deadline)
                     defer { lease.endTurn() }
@@ -256,6 +273,8 @@ public final class DqliteClient: DqliteQueryable {
             throw error.at(file: file, line: line)
         }
         defer { withExtendedLifetime(session) {} }
+        self.readers.writes.beginSession()
+        defer { self.readers.writes.endSession() }
         do {
             let value = try await body(session.connection)
             await session.connection.close()
@@ -275,6 +294,7 @@ public final class DqliteClient: DqliteQueryable {
         while true {
             let leader = try await self.board.leader(until: attempts.deadline)
             do throws(DqliteError) {
+                try attempts.run?.checkIsOwn(leader)
                 return try await leader.lease(for: use, in: self.configuration.database, until: attempts.deadline)
             } catch {
                 self.note(error, leader)
@@ -294,8 +314,10 @@ public final class DqliteClient: DqliteQueryable {
         try OpenTransaction.check(self, onlyReads: onlyReads)
         if let problem = self.problem { throw DqliteError(.invalidConfiguration, message: problem) }
         let timeout = options.timeout ?? self.configuration.callTimeout
-        return Attempts(
+        var attempts = Attempts(
             until: options.deadline ?? self.now + TimeAmount(clamping: timeout), policy: self.configuration.retry)
+        if options.isProtected { attempts.run = WorkerRun.current(for: self) }
+        return attempts
     }
 
     func note(_ error: DqliteError, _ leader: MemberConnection) {

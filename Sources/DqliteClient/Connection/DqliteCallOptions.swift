@@ -80,6 +80,10 @@ public struct DqliteCallOptions: Hashable, Sendable {
     var beginsTransaction = false
     /// The deadline of BEGIN if the session exists only for this transaction of a client. Otherwise, `nil`.
     var beginDeadline: NIODeadline?
+    /// Whether the call begins a transaction that cannot write.
+    var isReadOnly = false
+    /// Whether the write already has the protection of its ``WorkerRun``.
+    var isProtected = false
     /// Whether the call already has a span and counts in the metrics.
     var isMeasured = false
 

@@ -151,6 +151,16 @@ public final class DqliteConnection: DqliteQueryable {
             namesDatabase: true)
     }
 
+    /// Returns a connection to the same node on which every call fails.
+    func closedCopy() -> DqliteConnection {
+        let copy = DqliteConnection(
+            link: self.link, sessionID: self.sessionID, opened: self.opened, address: self.address,
+            database: self.database, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup,
+            logger: self.logger)
+        copy.isClosed.store(true, ordering: .releasing)
+        return copy
+    }
+
     /// Connects to a node, calls `body` with the connection, and closes the connection.
     @discardableResult
     public static func withConnection<Value>(

@@ -225,6 +225,11 @@ extension DqliteTransaction {
         _ sql: String, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line,
         _ body: (DqlitePreparedStatement) async throws -> Value
     ) async throws -> Value {
+        guard self.snapshot == nil else {
+            throw DqliteError(
+                .invalidQuery, message: "a live query cannot use prepared statements; pass the SQL to query instead",
+                sql: sql, file: file, line: line)
+        }
         do throws(DqliteError) { try self.state.check() } catch { throw error.at(file: file, line: line, sql: sql) }
         return try await self.connection.withPreparedStatement(
             sql, options: options, in: self.state, file: file, line: line, body)

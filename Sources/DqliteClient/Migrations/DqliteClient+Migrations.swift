@@ -30,13 +30,7 @@ extension DqliteClient {
         do throws(DqliteError) {
             var attempts = try self.begin(DqliteCallOptions(timeout: timeout))
             var plan = try MigrationPlan(migrations)
-            // Usually, there is nothing to apply. Check this without acquiring the write lock.
-            if let history = try? await MigrationHistory(
-                of: self.onLeader, options: self.options(until: attempts.deadline)),
-                try plan.next(after: history) == nil
-            {
-                return
-            }
+            guard try await self.mayHaveStep(of: plan, until: attempts.deadline) else { return }
             let progress = MigrationProgress(on: self.board.eventLoop, logger: self.logger)
             defer { progress.end() }
             while let step = try await self.runNextStep(of: plan, &attempts, progress) {
@@ -53,6 +47,19 @@ extension DqliteClient {
         } catch {
             throw error.at(file: file, line: line)
         }
+    }
+
+    /// Returns `false` if the database has all migrations.
+    func lacks(_ migrations: DqliteMigrations) async throws(DqliteError) -> Bool {
+        if migrations.migrations.isEmpty { return false }
+        return try await self.mayHaveStep(of: MigrationPlan(migrations), until: self.begin(.defaults).deadline)
+    }
+
+    /// Usually, there is nothing to apply. This finds that out without acquiring the write lock.
+    private func mayHaveStep(of plan: MigrationPlan, until deadline: NIODeadline) async throws(DqliteError) -> Bool {
+        guard let history = try? await MigrationHistory(of: self.onLeader, options: self.options(until: deadline))
+        else { return true }
+        return try plan.next(after: history) != nil
     }
 
     /// Runs the next step and returns it, or returns `nil` if there is none.

@@ -7,6 +7,9 @@
 /// The closure runs only when the program asks for the next result, so a slow loop skips results. Each loop over this
 /// sequence begins with the current result, which includes every acknowledged write. Results never go backward.
 ///
+/// A result can equal the last one if the client has written while the loop was handling that one, because its rows may
+/// have been finished and added again.
+///
 /// The sequence continues through changes of the leader. It throws the errors of the closure, and
 /// ``DqliteError/Code-swift.struct/noLeader`` if no node can confirm within the timeout that its data is current. It
 /// ends when the task is canceled or the client stops.

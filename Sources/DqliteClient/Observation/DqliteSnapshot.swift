@@ -1,3 +1,4 @@
+import DqliteProtocol
 import NIOCore
 import Synchronization
 
@@ -9,6 +10,8 @@ public final class DqliteSnapshot: DqliteQueryable {
     struct Summary {
         /// A hash of the queries and their rows. It does not depend on the order of the queries.
         var digest = 0
+        /// Whether any query has returned a row.
+        var hasRows = false
         /// An error after which the result is void, even if the closure has caught it.
         var interruption: DqliteError?
     }
@@ -41,6 +44,7 @@ public final class DqliteSnapshot: DqliteQueryable {
         do throws(DqliteError) {
             let result = try await self.session.query(query, options: own, file: file, line: line)
             let rows = try await result.collect()
+            if !rows.isEmpty { self.summary.withLock { $0?.hasRows = true } }
             hasher.combine(result.columns.names)
             for row in rows { row.hash(into: &hasher) }
             return DqliteRowSequence(columns: result.columns, rows: rows)
@@ -57,18 +61,25 @@ public final class DqliteSnapshot: DqliteQueryable {
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        throw DqliteError(.invalidQuery, message: "a live query can only read", file: file, line: line)
+        throw Self.canOnlyRead.at(file: file, line: line)
     }
 
-    /// Fails, because all queries of a snapshot already see the same data.
+    static var canOnlyRead: DqliteError { DqliteError(.invalidQuery, message: "a live query can only read") }
+
+    /// Fails, because a snapshot can only read. Use `withReadOnlyTransaction`, whose queries read this snapshot.
     public func withTransaction<Value>(
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        throw DqliteError(
-            .transactionInProgress,
-            message: "a live query cannot begin a transaction; its queries already read one snapshot", file: file,
-            line: line)
+        guard options.isReadOnly else {
+            throw DqliteError(
+                .transactionInProgress,
+                message: "a live query can only read; use withReadOnlyTransaction, or run the queries on the snapshot",
+                file: file, line: line)
+        }
+        return try await body(
+            DqliteTransaction(
+                connection: self.session.closedCopy(), state: TransactionState(encoding: .protobuf), snapshot: self))
     }
 }
 

@@ -17,6 +17,12 @@ final class Observer<Value> {
     private var digest: Int?
     /// The earliest time for the next run. A query thus takes at most half of the time.
     private var nextRun = NIODeadline.distantPast
+    /// The mark of the client's writes when the last result was returned, or `nil` if that result had no rows.
+    private var writeMark: UInt64?
+    /// The number of results in a row that were equal to the one before.
+    private var repeats = 0
+    /// The run that knows that the loop is handling a result.
+    private var workerRun: WorkerRun?
 
     init(_ observation: DqliteObservation<Value>) { self.observation = observation }
 
@@ -24,20 +30,43 @@ final class Observer<Value> {
         // The request that closes the session would wait for the next change, and time out if there is none.
         if let change = self.change { change.link.cancel(change.id) }
         self.session?.drop()
+        self.workerRun?.endResult(of: ObjectIdentifier(self))
     }
 
     private var client: DqliteClient { self.observation.client }
 
-    /// Waits for a result that differs from the last one.
+    /// Waits for a result that differs from the last one, or whose rows the loop has to handle again.
     func next() async throws -> Value {
+        self.workerRun.take()?.endResult(of: ObjectIdentifier(self))
         if self.digest == nil { try await self.prepare() }
+        let (value, summary) = try await self.nextResult(evenIfEqual: self.mayHaveChangedRows())
+        self.repeats = exchange(&self.digest, with: summary.digest) == summary.digest ? self.repeats + 1 : 0
+        // A loop that writes next to its rows, without ever finishing them, must not occupy the database.
+        if self.repeats > 1 { await self.client.board.eventLoop.wait(for: .milliseconds(min(self.repeats - 1, 1000))) }
+        self.workerRun = WorkerRun.current(for: self.client)
+        await self.workerRun?.beginResult(of: ObjectIdentifier(self))
+        try Task.checkCancellation()
+        self.writeMark = summary.hasRows ? self.client.readers.writes.mark : nil
+        return value
+    }
+
+    /// Returns `true` if the loop may have changed the rows of the last result. If equal rows have replaced them since,
+    /// no run can tell, because the state in between is gone (rule 53).
+    private func mayHaveChangedRows() async -> Bool {
+        guard let mark = self.writeMark, self.client.readers.writes.hasWritten(since: mark) else { return false }
+        guard let session = self.session, let change = self.change?.completion, !change.isCompleted else { return true }
+        let isKnown = await self.client.readers.awaitReports(for: session)
+        return !isKnown || change.isCompleted
+    }
+
+    private func nextResult(evenIfEqual: Bool) async throws -> (Value, DqliteSnapshot.Summary) {
         var (attempts, failures): (Attempts?, Int) = (nil, 0)
         while true {
             do {
                 try await self.awaitChange()
-                let (value, digest) = try await self.run(after: failures)
+                let (value, summary) = try await self.run(after: failures)
                 (attempts, failures) = (nil, 0)
-                if exchange(&self.digest, with: digest) != digest { return value }
+                if evenIfEqual || summary.digest != self.digest { return (value, summary) }
             } catch let interruption as Interruption {
                 self.session.take()?.drop()
                 failures += 1
@@ -69,13 +98,13 @@ final class Observer<Value> {
     }
 
     /// Runs the closure on a new snapshot, and asks the node to report the next change.
-    private func run(after failures: Int) async throws -> (Value, digest: Int) {
+    private func run(after failures: Int) async throws -> (Value, DqliteSnapshot.Summary) {
         let isNew = self.session == nil
         // Look for the leader before taking a turn.
         let address = try await self.interruptible { () throws(DqliteError) in try await self.member(after: failures) }
         let readers = self.client.readers
-        try await readers.evaluations.take(until: .distantFuture)
-        defer { readers.evaluations.release() }
+        try await self.takeTurn()
+        defer { readers.evaluations.release(in: self.client.configuration.database) }
         let session = try await self.interruptible { () throws(DqliteError) in try await self.session(on: address) }
         // A new session may be on another node, so its first snapshot includes every committed entry.
         var options = DqliteCallOptions(
@@ -95,7 +124,19 @@ final class Observer<Value> {
         self.change = try session.requester.send(ExecSQLRequest(sql: ""), options: options)
         let now = self.client.now
         self.nextRun = now + (isNew ? .zero : min(now - start, .seconds(1)))
-        return (value, summary.digest)
+        return (value, summary)
+    }
+
+    /// Only the first result has a timeout. A commit that wakes many live queries must not end some of them.
+    private func takeTurn() async throws(DqliteError) {
+        let configuration = self.client.configuration
+        let timeout = TimeAmount(clamping: self.observation.options.timeout ?? configuration.callTimeout)
+        do throws(DqliteError) {
+            try await self.client.readers.evaluations.take(
+                in: configuration.database, until: self.digest == nil ? self.client.now + timeout : .distantFuture)
+        } catch {
+            throw error.at(file: self.observation.file, line: self.observation.line)
+        }
     }
 
     /// Returns the session, which this opens if there is none.

@@ -33,6 +33,18 @@ extension Readers {
         return try await first.openSession(database: database)
     }
 
+    /// Waits until the node of a session has reported all of the client's changes. Returns `false` if that fails.
+    func awaitReports(for session: DqliteConnection) async -> Bool {
+        guard let first = self.state.withLock({ $0.observing }).first(where: { $0.link === session.link }) else {
+            return false
+        }
+        var options = DqliteCallOptions(timeout: self.livenessTimeout * 3, readConsistency: .local(maximumLag: .zero))
+        (options.minimumIndex, options.isMeasured) = (self.dialer.floor.minimumIndex(isLocal: false), true)
+        // The node could answer a plain read on its event loop, ahead of a report that is queued there.
+        options.includesDeclaredTypes = true
+        return (try? await first.value("SELECT 1", as: Int.self, options: options)) != nil
+    }
+
     /// Returns the reason for closing a connection, as soon as there is one.
     ///
     /// A node that is cut off looks like one without writes, so the client reads from it regularly. That also makes the

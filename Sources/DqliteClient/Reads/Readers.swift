@@ -27,8 +27,8 @@ final class Readers: Sendable {
     let state: Mutex<State>
     /// Lets one task connect at a time.
     private let connecting: Turns
-    /// The live queries that run their closures. Each of them occupies a read connection of the node.
-    let evaluations: Turns
+    let evaluations: Evaluations
+    let writes = WriteCounter()
     private let wasUsed = Atomic(false)
     /// The work that monitors a connection, and closes it when its task is canceled.
     private let monitors = AsyncStream.makeStream(of: (@Sendable () async -> Void).self)
@@ -38,7 +38,7 @@ final class Readers: Sendable {
         self.livenessTimeout = min(configuration.livenessTimeout, .seconds(86_400))
         self.state = Mutex(State(preferred: configuration.preferredReader))
         self.connecting = Turns(limit: 1, eventLoop: board.eventLoop)
-        self.evaluations = Turns(limit: 16, eventLoop: board.eventLoop)
+        self.evaluations = Evaluations(eventLoop: board.eventLoop)
     }
 
     /// Monitors the connections until the task is canceled, and then closes them.

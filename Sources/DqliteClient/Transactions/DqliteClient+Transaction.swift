@@ -38,8 +38,15 @@ extension DqliteClient {
                     mode, retry: retry, options: options.measured, file: file, line: line, body)
             }
         }
+        let options = options.isReadOnly ? options : WorkerRun.current(for: self)?.patient(options) ?? options
         var attempts: Attempts
-        do throws(DqliteError) { attempts = try self.begin(options) } catch { throw error.at(file: file, line: line) }
+        do throws(DqliteError) {
+            attempts = try self.begin(options, onlyReads: options.isReadOnly)
+        } catch {
+            throw error.at(file: file, line: line)
+        }
+        let number = options.isReadOnly ? nil : self.readers.writes.begin()
+        defer { if let number { self.readers.writes.end(number) } }
         while true {
             let session: MemberConnection.Lease
             do throws(DqliteError) {
@@ -58,7 +65,8 @@ extension DqliteClient {
                 ) { transaction in
                     session.endWait()
                     state = transaction.state
-                    let open = OpenTransaction.current + [OpenTransaction(client: self, state: transaction.state)]
+                    var open = OpenTransaction.current
+                    if !options.isReadOnly { open.append(OpenTransaction(client: self, state: transaction.state)) }
                     let value = try await OpenTransaction.$current.withValue(open) { try await body(transaction) }
                     result = value
                     commit.write?.floor = transaction.connection.link.appliedIndex
@@ -97,7 +105,7 @@ extension DqliteClient {
     }
 }
 
-/// A transaction in whose closure the current task runs.
+/// A transaction that can write, and in whose closure the current task runs.
 struct OpenTransaction: Sendable {
     @TaskLocal static var current: [OpenTransaction] = []
 

@@ -2,7 +2,8 @@ extension DqliteQueryable {
     /// Runs `body` in a transaction that cannot write.
     ///
     /// All its queries see the database as it was at the first of them. The transaction neither takes the write lock
-    /// nor holds up writers. A statement that would write fails with SQLITE_READONLY.
+    /// nor holds up writers. A statement that would write fails with SQLITE_READONLY. The closure may also use
+    /// the database itself, for example to record its progress. In a live query, it reads the query's snapshot.
     ///
     /// - Parameters:
     ///   - retry: When to run `body` again. Connections and transactions ignore this, because they belong to one node.
@@ -16,7 +17,9 @@ extension DqliteQueryable {
         retry: DqliteTransactionRetry = .never, options: DqliteCallOptions = .defaults, file: String = #fileID,
         line: Int = #line, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        try await self.withTransaction(.deferred, retry: retry, options: options, file: file, line: line) {
+        var readOnly = options
+        readOnly.isReadOnly = true
+        return try await self.withTransaction(.deferred, retry: retry, options: readOnly, file: file, line: line) {
             try await $0.withoutWrites(options.measured, file, line, body)
         }
     }
@@ -26,6 +29,7 @@ extension DqliteTransaction {
     fileprivate func withoutWrites<Value>(
         _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
+        if self.snapshot != nil { return try await body(self) }
         var restores = false
         if !self.ownsSession {
             restores = try await !self.value(

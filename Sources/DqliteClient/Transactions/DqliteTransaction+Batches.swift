@@ -15,6 +15,7 @@ extension DqliteTransaction {
     public func execute(
         _ queries: [DqliteQuery], options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> [DqliteExecuteResult] {
+        if self.snapshot != nil { throw DqliteSnapshot.canOnlyRead.at(file: file, line: line) }
         var results: [DqliteExecuteResult] = []
         // Limit the number of requests in flight, because the node rejects requests above its own limit.
         for start in stride(from: 0, to: queries.count, by: Self.batchSize) {

@@ -13,22 +13,27 @@ public struct DqliteTransaction: DqliteQueryable {
         case exclusive = "BEGIN EXCLUSIVE"
     }
 
-    /// The connection on which the transaction runs.
+    /// The connection on which the transaction runs. In a live query, it is closed, because its queries would not be
+    /// observed.
     public let connection: DqliteConnection
     let state: TransactionState
     /// Whether the session ends with the outermost transaction, which is this one.
     var ownsSession = false
+    /// The snapshot that runs the queries if this is a read-only transaction in a live query.
+    var snapshot: DqliteSnapshot?
 
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        try await self.connection.query(query, options: options, in: self.state, file: file, line: line)
+        if let snapshot { return try await snapshot.query(query, options: options, file: file, line: line) }
+        return try await self.connection.query(query, options: options, in: self.state, file: file, line: line)
     }
 
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        try await self.connection.execute(query, options: options, in: self.state, file: file, line: line)
+        if let snapshot { return try await snapshot.execute(query, options: options, file: file, line: line) }
+        return try await self.connection.execute(query, options: options, in: self.state, file: file, line: line)
     }
 
     /// Runs `body` in a savepoint. If `body` throws or the task is canceled, only the changes of `body` are rolled
@@ -48,6 +53,10 @@ public struct DqliteTransaction: DqliteQueryable {
         _ mode: Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String, line: Int,
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
+        if let snapshot {
+            return try await snapshot.withTransaction(
+                mode, retry: retry, options: options, file: file, line: line, body)
+        }
         let name = self.state.makeSavepoint()
         _ = try await self.execute(
             DqliteQuery(unsafeSQL: "SAVEPOINT \(name)"), options: options, file: file, line: line)

@@ -5,6 +5,7 @@ import Synchronization
 final class LeadershipWatchers: Sendable {
     let leadership = Watchers(DqliteNode.Leadership(leader: nil, term: 0, isServing: false), backlog: 1)
     let state = Watchers(DqliteNode.State.unavailable, backlog: 16)
+    let work = LeaderWork()
     /// This is here because it must outlast the repair of the node's data.
     let newest = NewestIndex()
     /// Raft and the applier report from different threads, in any order. The node serves only while both say so.
@@ -16,6 +17,7 @@ final class LeadershipWatchers: Sendable {
             let isServing = reports.isLeader && reports.isServing
             self.leadership.change {
                 ($0.leader, $0.term, $0.isServing) = (view.leader?.rawValue, view.term.rawValue, isServing)
+                self.work.changed($0)
             }
         }
         self.state.change { state in
@@ -31,7 +33,10 @@ final class LeadershipWatchers: Sendable {
         self.reports.withLock { reports in
             reports.isServing = serving
             let isServing = reports.isLeader && serving
-            self.leadership.change { $0.isServing = isServing }
+            self.leadership.change {
+                $0.isServing = isServing
+                self.work.changed($0)
+            }
         }
     }
 
@@ -45,5 +50,6 @@ final class LeadershipWatchers: Sendable {
         self.stopped()
         self.leadership.finish()
         self.state.finish()
+        self.work.finish()
     }
 }

@@ -56,8 +56,8 @@ extension DqliteNode {
         try self.running().watchers.leadership.watch()
     }
 
-    /// A new stream of the leadership, even while the node replaces its data.
-    package var leadership: AsyncStream<Leadership> { self.watchers.leadership.watch() }
+    /// The work that runs while this node leads. It outlasts the replacement of the node's data.
+    package var leaderWork: LeaderWork { self.watchers.work }
 
     /// The part that a node plays in its cluster at the moment.
     public enum State: Hashable, Sendable {

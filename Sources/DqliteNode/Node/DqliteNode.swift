@@ -282,6 +282,7 @@ public final class DqliteNode: Service {
 
     /// Transfers leadership before a leader stops, so that clients learn the outcome of their writes.
     private func stepDown(_ member: Member) async {
+        if Task.isShuttingDownGracefully { await self.leaderWork.stop() }
         guard member.driver.view.role == .leader, !member.isAlone else { return }
         do throws(EngineError) {
             try await member.transferLeadership()

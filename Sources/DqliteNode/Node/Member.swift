@@ -182,8 +182,10 @@ final class Member: Sendable {
 
     /// Transfers leadership to another voter, or to the one with the most complete log if `target` is `nil`.
     func transferLeadership(to target: NodeID? = nil) async throws(EngineError) {
-        let result = await withCheckedContinuation { continuation in
-            self.driver.change(.transfer(target)) { continuation.resume(returning: $0) }
+        let result = await self.watchers.work.pausing { () -> Result<Void, EngineError> in
+            await withCheckedContinuation { continuation in
+                self.driver.change(.transfer(target)) { continuation.resume(returning: $0) }
+            }
         }
         try result.get()
     }

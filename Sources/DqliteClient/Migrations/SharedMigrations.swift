@@ -1,0 +1,67 @@
+import Logging
+import Synchronization
+
+/// Applies the migrations of databases that are opened on demand. They run in the client's own task, so they continue
+/// when their caller leaves, and all callers share them.
+final class SharedMigrations: Sendable {
+    private struct Job: Hashable {
+        /// Names of databases are compared as bytes.
+        var database: [UInt8]
+        var migrations: DqliteMigrations
+    }
+
+    /// The callers that wait for each unfinished job.
+    private typealias Waiters = [Job: [ObjectIdentifier: Completion<Void>]]
+
+    /// The largest number of unfinished jobs.
+    private static let limit = 1024
+
+    /// The waiters, or `nil` after the client has stopped.
+    private let waiters = Mutex<Waiters?>([:])
+    private let queue = AsyncStream.makeStream(of: (Job, DqliteClient).self)
+
+    /// Runs the jobs until the task is canceled.
+    func run() async {
+        await withDiscardingTaskGroup { group in
+            for await (job, client) in self.queue.stream { group.addTask { await self.run(job, with: client) } }
+        }
+        for waiter in (self.waiters.withLock { $0.take() } ?? [:]).values.flatMap(\.values) {
+            waiter.complete(.failure(LeaderBoard.shutDown))
+        }
+    }
+
+    private func run(_ job: Job, with client: DqliteClient) async {
+        var result = Result<Void, DqliteError>.success(())
+        do throws(DqliteError) {
+            try await client.migrate(job.migrations)
+        } catch {
+            if Task.isCancelled { return }
+            result = .failure(error)
+        }
+        let waiters = self.waiters.withLock { $0?.removeValue(forKey: job) } ?? [:]
+        if waiters.isEmpty, case .failure(let error) = result {
+            client.logger.warning(
+                "A migration has failed after its callers had left",
+                metadata: ["dqlite.database": "\(client.configuration.database)", "error": "\(error)"])
+        }
+        for waiter in waiters.values { waiter.complete(result) }
+    }
+
+    /// Waits until the database of `client` has the migrations, or until the task is canceled.
+    func apply(_ migrations: DqliteMigrations, with client: DqliteClient) async throws(DqliteError) {
+        let job = Job(database: Array(client.configuration.database.utf8), migrations: migrations)
+        let waiter = Completion<Void>()
+        let isNew = try self.waiters.withLock { waiters throws(DqliteError) -> Bool in
+            guard let count = waiters?.count else { throw LeaderBoard.shutDown }
+            let isNew = waiters?[job] == nil
+            guard !isNew || count < Self.limit else {
+                throw DqliteError(.tooManyRequests, message: "\(count) databases are being migrated; try again later")
+            }
+            waiters?[job, default: [:]][ObjectIdentifier(waiter)] = waiter
+            return isNew
+        }
+        defer { self.waiters.withLock { $0?[job]?[ObjectIdentifier(waiter)] = nil } }
+        if isNew { self.queue.continuation.yield((job, client)) }
+        try await waiter.wait(onCancel: {}).get()
+    }
+}
