@@ -1,4 +1,4 @@
-/// What one pass over the bytes of SQL reveals. This is much faster than parsing, which most statements do not need.
+/// The result of one pass over the bytes of SQL. This is much faster than parsing, which most statements do not need.
 ///
 /// A property can be `true` by mistake, for example because of a comment.
 struct SQLOutline {

@@ -19,8 +19,8 @@ extension Decimal {
     @available(
         *, unavailable,
         message: """
-            Swift ignores your own conformance of Decimal. Move its code into a DqliteStoredForm, and use DqliteStored. \
-            In other functions, write DqliteForm.Bindings.
+            Swift ignores your own conformance of Decimal. Move its code into a DqliteStoredForm, and use \
+            DqliteStored. In other functions, write DqliteForm.Bindings.
             """
     )
     public typealias DqliteBindings = DqliteForm.Bindings
@@ -28,8 +28,8 @@ extension Decimal {
     @available(
         *, unavailable,
         message: """
-            Swift ignores your own conformance of Decimal. Move its code into a DqliteStoredForm, and use DqliteStored. \
-            In other functions, write DqliteForm.Cell.
+            Swift ignores your own conformance of Decimal. Move its code into a DqliteStoredForm, and use \
+            DqliteStored. In other functions, write DqliteForm.Cell.
             """
     )
     public typealias DqliteCell = DqliteForm.Cell
@@ -39,8 +39,8 @@ extension URL {
     @available(
         *, unavailable,
         message: """
-            Swift ignores your own conformance of URL. Move its code into a DqliteStoredForm, and use DqliteStored. \
-            In other functions, write DqliteForm.Bindings.
+            Swift ignores your own conformance of URL. Move its code into a DqliteStoredForm, and use \
+            DqliteStored. In other functions, write DqliteForm.Bindings.
             """
     )
     public typealias DqliteBindings = DqliteForm.Bindings
@@ -48,8 +48,8 @@ extension URL {
     @available(
         *, unavailable,
         message: """
-            Swift ignores your own conformance of URL. Move its code into a DqliteStoredForm, and use DqliteStored. \
-            In other functions, write DqliteForm.Cell.
+            Swift ignores your own conformance of URL. Move its code into a DqliteStoredForm, and use \
+            DqliteStored. In other functions, write DqliteForm.Cell.
             """
     )
     public typealias DqliteCell = DqliteForm.Cell
