@@ -51,7 +51,7 @@ import Testing
                 : #"(?m)^[#\w][\w *]*\b\#(parts.last!)\b"#
             #expect(text.contains(try Regex(pattern)), "\(path) does not declare \(name)")
             if parts.count > 1 {
-                let type = try Regex(#"\b(?:class|enum|extension|protocol|struct) (?:\w+\.)*\#(parts[0])\b"#)
+                let type = try Regex(#"\b(?:actor|class|enum|extension|protocol|struct) (?:\w+\.)*\#(parts[0])\b"#)
                 #expect(text.contains(type), "\(path) does not declare \(name)")
             }
         }
