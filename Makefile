@@ -86,7 +86,7 @@ soak: ## Run a real cluster without a pause, and check that nothing keeps growin
 	    $(if $(PAGES_PER_SECOND),--pages-per-second $(PAGES_PER_SECOND)) \
 	    $(if $(filter-out no,$(SMALL_BOUNDS)),--small-bounds)
 
-compare-queries: ## Compare inferred types with the results of random statements (SECONDS=60)
+compare-queries: ## Compare generated functions with the results of random statements (SECONDS=60)
 	@scripts/install-dependencies sqlite pip
 	@scripts/compare-queries --seconds $(or $(SECONDS),60)
 

@@ -2,6 +2,7 @@
 ///
 /// Each line is a setting, and `#` starts a comment:
 /// ```
+/// defaults: 2
 /// access: public
 /// import: Money
 /// type: DATETIME Date unix-seconds
@@ -9,7 +10,6 @@
 /// id: bookmark.id BookmarkID
 /// enum: bookmark.state BookmarkState
 /// enum: bookmark.priority Priority low normal high
-/// rows: conforming
 /// ```
 struct Configuration {
     /// A setting that gives a column a Swift type.
@@ -39,8 +39,12 @@ struct Configuration {
     /// The declared types in ``types``, with their places in the file.
     private(set) var declaredTypes: [SourceFile.Word] = []
     private(set) var columns: [ColumnType] = []
+    /// The value of the line `defaults:`, or `nil` if there is none.
+    private(set) var defaults: Defaults?
+    private var hasRowsLine = false
+
     /// Whether all rows with types of the application get conditional conformances.
-    private(set) var hasConformingRows = false
+    var hasConformingRows: Bool { self.hasRowsLine || self.defaults == .second }
 
     private static let accessLevels = ["internal", "package", "public"]
 
@@ -68,6 +72,13 @@ struct Configuration {
         let name = key.text.hasSuffix(":") ? String(key.text.dropLast()) : key.text
         let values = words.map(\.text)
         switch (name, values.count) {
+        case ("defaults", 1):
+            guard let defaults = Defaults(rawValue: values[0]) else {
+                let known = Defaults.allCases.map(\.rawValue).joined(separator: " or ")
+                throw Mistake(words[1].offset, "expected \(known); other defaults need a newer swift-dqlite")
+            }
+            self.defaults = defaults
+            return name
         case ("access", 1):
             guard Self.accessLevels.contains(values[0]) else {
                 throw Mistake(words[1].offset, "expected internal, package, or public")
@@ -78,7 +89,7 @@ struct Configuration {
             self.imports.append(values[0])
             return nil
         case ("rows", 1) where values[0] == "conforming":
-            self.hasConformingRows = true
+            self.hasRowsLine = true
             return nil
         case ("type", 2...) where TypeSpelling.joinedInBrackets(words).count > 1:
             return "type " + (try self.addType(TypeSpelling.joinedInBrackets(words)))
@@ -125,7 +136,8 @@ struct Configuration {
     }
 
     private static let examples = [
-        "access": "public", "import": "MODULE", "rows": "conforming", "type": "DECLARED_TYPE SWIFT_TYPE",
+        "access": "public", "defaults": "2", "import": "MODULE", "rows": "conforming",
+        "type": "DECLARED_TYPE SWIFT_TYPE",
         "column": "TABLE.COLUMN SWIFT_TYPE", "id": "TABLE.COLUMN SWIFT_TYPE", "enum": "TABLE.COLUMN SWIFT_TYPE",
     ]
 }

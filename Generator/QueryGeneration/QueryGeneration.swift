@@ -54,7 +54,7 @@ public struct QueryGeneration: Sendable {
             var schema = try Schema(database, types: TypeMap(settings.types))
             let enums = try schema.apply(settings, database, &self.log)
             guard !self.log.hasErrors else { return }
-            self.generate(queries, settings, QueryAnalyzer(database: database, schema: schema))
+            self.generate(queries, settings, database, schema)
             var file = SwiftFile(source: "Migrations", settings, types: [])
             MigrationCode(migrations: runner.migrations, schema: schema, enums: enums, access: settings.access)
                 .write(&file)
@@ -65,10 +65,15 @@ public struct QueryGeneration: Sendable {
         if self.log.hasErrors { self.files = [] }
     }
 
-    private mutating func generate(_ files: [SourceFile], _ settings: Configuration, _ analyzer: QueryAnalyzer) {
+    private mutating func generate(
+        _ files: [SourceFile], _ settings: Configuration, _ database: Database, _ schema: Schema
+    ) {
+        let analyzer = QueryAnalyzer(database: database, schema: schema, settings.defaults ?? .first)
+        var advice = DefaultsAdvice(settings, database, schema)
         var names: [String: String] = [:]
         var rowTypes: [String: [QueryFunction.Column]] = [:]
         for file in files.sorted(by: { $0.path < $1.path }) {
+            ErrorOutput.begin(file, at: 0)
             var parser = QueryFileParser(file)
             let fileName = file.qualifiedName
             if self.files.contains(where: { $0.name == Self.outputName(fileName) }) {
@@ -81,12 +86,14 @@ public struct QueryGeneration: Sendable {
             }
             var functions: [QueryFunction] = []
             for query in parser.parse(&self.log) {
+                ErrorOutput.begin(file, at: query.sql.offset(0))
                 do throws(Mistake) {
                     if let other = names.updateValue(fileName, forKey: query.name) {
                         let place = other == fileName ? "this file" : "\(other).sql"
                         throw Mistake(query.nameOffset, "\(place) already has a statement named \(query.name)")
                     }
                     var function = try analyzer.function(for: query, &self.log)
+                    advice.check(function, of: query, &self.log)
                     let needed =
                         ["Migrations"] + function.columns.map(\.type.name) + function.parameters.map(\.type.name)
                     if let type = query.rowType, needed.contains(type.text) {

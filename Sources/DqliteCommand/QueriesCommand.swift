@@ -25,8 +25,9 @@ struct QueryFolders: ParsableArguments {
 
     /// Generates code, and prints errors and warnings.
     func generate() throws -> QueryGeneration {
+        ErrorOutput.reportCrashes()
         let result = try QueryFolder(self.folder).generate()
-        for diagnostic in result.diagnostics { print(diagnostic) }
+        for diagnostic in result.diagnostics { ErrorOutput.report(diagnostic) }
         if result.hasErrors { throw ExitCode.failure }
         return result
     }
@@ -50,7 +51,7 @@ struct CheckQueriesCommand: ParsableCommand {
 
     func run() throws {
         let stale = try QueryFolder.staleFiles(try self.folders.generate().files, in: self.folders.outputFolder)
-        for path in stale { print("\(path): error: this file is stale; run \"dqlite queries generate\"") }
+        for path in stale { ErrorOutput.report("\(path): error: this file is stale; run \"dqlite queries generate\"") }
         if !stale.isEmpty { throw ExitCode.failure }
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
+import QueryGeneration
 
-/// Compares the types that the query generator infers with the results of random statements.
+/// Compares the types and the SQL of generated functions with the results of random statements.
 @main
 struct CompareQueries: ParsableCommand {
     @Option(help: "The seed of the first schema.")
@@ -12,11 +13,15 @@ struct CompareQueries: ParsableCommand {
     @Option(help: "The number of seconds to run, instead of a number of statements.")
     var seconds: Double?
 
-    @Flag(help: "Print all columns that could have a more precise type.")
+    @Flag(help: "Print all columns that could have a more precise type, and all statements that need names.")
     var listImprecise = false
 
+    @Flag(help: "Print each schema and each statement.")
+    var verbose = false
+
     func run() throws {
-        var comparison = Comparison()
+        ErrorOutput.reportCrashes()
+        var comparison = Comparison(isVerbose: self.verbose)
         var seed = self.seed
         let start = ContinuousClock.now
         while true {
@@ -27,15 +32,18 @@ struct CompareQueries: ParsableCommand {
             for contradiction in comparison.contradictions[known...] { print(contradiction) }
             seed += 1
         }
-        if self.listImprecise { for column in comparison.imprecise { print(column) } }
+        if self.listImprecise { for line in comparison.imprecise + comparison.unproven { print(line) } }
         func percent(_ part: Int, _ whole: Int) -> Double { Double(part * 1000 / max(1, whole)) / 10 }
         let optional = percent(comparison.optionalWithoutNeed, comparison.neverNull)
         let untyped = percent(comparison.untypedWithoutNeed, comparison.ofOneType)
         print("\(comparison.statements) statements (\(comparison.rejected) more were rejected)")
-        print("\(comparison.functions) functions with parameters")
+        print("\(comparison.functions) texts of functions were compared with their statements")
+        print("\(comparison.sortings) statements were compared with another order")
         print("\(comparison.contradictions.count) contradictions")
         print("\(optional)% of \(comparison.neverNull) columns without NULL are optional (limit: 10%)")
         print("\(untyped)% of \(comparison.ofOneType) columns of one type have no Swift type (limit: 5%)")
-        if !comparison.contradictions.isEmpty || optional > 10 || untyped > 5 { throw ExitCode.failure }
+        let unproven = percent(comparison.unproven.count, comparison.statementsWithStar)
+        print("\(unproven)% of \(comparison.statementsWithStar) statements with * need names instead (limit: 2%)")
+        if !comparison.contradictions.isEmpty || optional > 10 || untyped > 5 || unproven > 2 { throw ExitCode.failure }
     }
 }

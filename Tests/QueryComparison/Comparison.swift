@@ -1,13 +1,20 @@
+import CSQLite
 import TestSupport
 
 @testable import QueryGeneration
 
-/// Runs random statements, and compares their results with the types that the query generator infers.
+/// Runs random statements, and compares their results with the types and the SQL of their generated functions.
 struct Comparison {
     private(set) var statements = 0
+    /// The number of statements with `*`.
+    private(set) var statementsWithStar = 0
     private(set) var rejected = 0
-    /// The number of statements with parameters whose generated SQL was compared with the original.
+    /// The number of statements whose generated SQL was compared with the original.
     private(set) var functions = 0
+    /// The number of statements whose types were compared with those of another order.
+    private(set) var sortings = 0
+    /// Valid statements for which the generator asks the author to name the columns.
+    private(set) var unproven: [String] = []
     /// The number of columns without NULL. This and the next three counters include only results with at least 40 rows.
     private(set) var neverNull = 0
     private(set) var optionalWithoutNeed = 0
@@ -17,6 +24,11 @@ struct Comparison {
     /// Columns whose inferred type is correct, but more general than the results.
     private(set) var imprecise: [String] = []
 
+    /// Whether to print each schema and each valid statement.
+    private let isVerbose: Bool
+
+    init(isVerbose: Bool) { self.isVerbose = isVerbose }
+
     /// Creates a schema from a seed, fills several databases, and runs statements on all of them.
     mutating func run(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
@@ -24,74 +36,100 @@ struct Comparison {
         let empty = Database()
         FunctionCall.declareVariadic(in: empty)
         for sql in definition.definitions { try empty.run(sql) }
+        if self.isVerbose { print("seed \(seed): schema: \(definition.definitions.joined(separator: "; "));") }
         let schema = try Schema(empty, types: TypeMap())
         // Use many databases, because a column may contain NULL in only a few of them.
         let databases = try (0..<24).map { _ in
             let database = Database()
             for sql in definition.definitions + definition.rows(using: &random) { try database.run(sql) }
+            // Interrupt joins of many tables, and endless recursions.
+            sqlite3_progress_handler(database.connection, 20_000, { _ in 1 }, nil)
             return database
         }
-        var writer = RandomStatement(definition, random)
-        var functions = FunctionComparison(
-            analyzer: QueryAnalyzer(database: empty, schema: schema), databases: Array(databases.prefix(4)),
-            random: random)
+        var (writer, joins) = (RandomStatement(definition, random), RandomJoin(definition, empty, random))
+        var functions = FunctionComparison(empty, schema, databases: Array(databases.prefix(4)), random: random)
         for table in definition.tables { functions.compareTypes(of: table) }
-        for _ in 0..<20 {
-            let sql = writer.statement()
-            self.compare(sql, empty, schema, databases, "seed \(seed)")
+        for index in 0..<40 {
+            let hasStar = !index.isMultiple(of: 2)
+            let sql = hasStar ? joins.statement() : writer.statement()
+            functions.damage(sql)
+            guard let statement = try? empty.prepare(sql) else {
+                self.rejected += 1
+                continue
+            }
+            self.statements += 1
+            if hasStar { self.statementsWithStar += 1 }
+            if self.isVerbose { print("seed \(seed): statement: \(sql)") }
+            let generated = functions.functions(for: sql, returnsRows: statement.columnCount > 0)
+            guard let newest = generated.last else { continue }
+            let (seen, rows) = self.compare(sql, generated, databases, "seed \(seed)")
+            // The joins with `*` repeat their columns, and many of these come from JSON, which can have any type.
+            if rows >= 40, !hasStar { self.measurePrecision(of: newest, seen, sql, "seed \(seed)") }
+            functions.compareSorting(of: sql, newest)
             functions.compareEffects(of: sql)
         }
         self.functions += functions.count
+        self.sortings += functions.sortings
+        self.unproven += functions.unproven.map { "seed \(seed): needs names: \($0)" }
         self.contradictions += functions.contradictions.map { "seed \(seed): \($0)" }
     }
 
+    /// - Parameter functions: The function of the statement for each case of `Defaults`.
+    /// - Returns: The storage classes in each column, and the number of rows.
     private mutating func compare(
-        _ sql: String, _ empty: Database, _ schema: Schema, _ databases: [Database], _ name: String
-    ) {
-        guard let statement = try? empty.prepare(sql), let analysis = try? StatementAnalysis(sql, in: empty, schema)
-        else {
-            self.rejected += 1
-            return
-        }
-        self.statements += 1
-        let columns = analysis.columns(parameters: [], of: statement)
-        var seen = Array(repeating: StorageClasses.none, count: columns.count)
+        _ sql: String, _ functions: [QueryFunction], _ databases: [Database], _ name: String
+    ) -> (seen: [StorageClasses], rows: Int) {
+        var seen = Array(repeating: StorageClasses.none, count: functions[0].columns.count)
         var rows = 0
         for database in databases {
             try? database.run("BEGIN")
             // An error while reading rows, such as an overflow, ends only the result from this database.
             try? database.rows(sql) { row in
                 rows += 1
-                for index in columns.indices { seen[index] = seen[index] | StorageClasses(sqlite: row.type(index)) }
+                for index in seen.indices { seen[index] = seen[index] | StorageClasses(sqlite: row.type(index)) }
             }
             try? database.run("ROLLBACK")
         }
-        for (index, column) in columns.enumerated() {
-            var allowed = column.type.classes
-            if column.canBeNull || column.type.includesNull { allowed = allowed | .null }
-            // RETURNING can convert a REAL without a fraction to an INTEGER, which decodes as the same Double.
-            if column.type.classes.intersects(.real) { allowed = allowed | .integer }
-            if !seen[index].isSubset(of: allowed) {
+        for (defaults, function) in zip(Defaults.allCases, functions) {
+            for (index, column) in function.columns.enumerated() where !seen[index].isSubset(of: column.type.classes) {
                 self.contradictions.append(
-                    "\(name): column \(index + 1) is \(column.type.spelled(isOptional: column.canBeNull)), "
+                    "\(name): with defaults \(defaults.rawValue), column \(index + 1) is \(column.type.spelled), "
                         + "but contains \(seen[index].names): \(sql)")
             }
-            guard rows >= 40 else { continue }
+        }
+        return (seen, rows)
+    }
+
+    private mutating func measurePrecision(
+        of function: QueryFunction, _ seen: [StorageClasses], _ sql: String, _ name: String
+    ) {
+        for (index, column) in function.columns.enumerated() {
             if !seen[index].canBeNull {
                 self.neverNull += 1
-                if column.canBeNull {
+                if column.type.isOptional {
                     self.optionalWithoutNeed += 1
                     self.imprecise.append("\(name): column \(index + 1) was never NULL: \(sql)")
                 }
             }
             if seen[index].notNull.bits.nonzeroBitCount == 1 {
                 self.ofOneType += 1
-                if column.type == .value {
+                if column.type.name == SwiftType.value.name {
                     self.untypedWithoutNeed += 1
                     self.imprecise.append("\(name): column \(index + 1) was always \(seen[index].names): \(sql)")
                 }
             }
         }
+    }
+}
+
+extension ValueType {
+    /// The storage classes that the type can decode.
+    fileprivate var classes: StorageClasses {
+        let classes: [String: StorageClasses] = [
+            "Int": .integer, "Bool": .integer, "Double": .number, "String": .text, "[UInt8]": .blob,
+            "DqliteValue": .any,
+        ]
+        return classes[self.name, default: .none] | (self.isOptional ? .null : .none)
     }
 }
 

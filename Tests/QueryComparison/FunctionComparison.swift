@@ -5,24 +5,66 @@ import TestSupport
 
 /// Compares what generated functions send with their original statements.
 struct FunctionComparison {
-    let analyzer: QueryAnalyzer
-    let databases: [Database]
-    var random: SeededRandom
+    private let analyzers: [QueryAnalyzer]
+    private let databases: [Database]
+    private var random: SeededRandom
     private(set) var count = 0
+    private(set) var sortings = 0
+    private(set) var unproven: [String] = []
     private(set) var contradictions: [String] = []
 
-    init(analyzer: QueryAnalyzer, databases: [Database], random: SeededRandom) {
-        self.analyzer = analyzer
+    init(_ empty: Database, _ schema: Schema, databases: [Database], random: SeededRandom) {
+        self.analyzers = Defaults.allCases.map { QueryAnalyzer(database: empty, schema: schema, $0) }
         self.databases = databases
         self.random = random
     }
 
-    private func function(_ sql: String, returnsRows: Bool) throws(Mistake) -> QueryFunction {
+    /// Generates a function, by default with the newest rules.
+    private func function(
+        _ sql: String, returnsRows: Bool, _ analyzer: QueryAnalyzer? = nil
+    ) throws(Mistake) -> QueryFunction {
         let text = "/* name: statement \(returnsRows ? ":many" : ":exec") */\n-- scan: ok\n\(sql);"
         var diagnostics = Diagnostics()
-        var parser = QueryFileParser(SourceFile(path: "", text: text))
+        let file = SourceFile(path: sql, text: text)
+        ErrorOutput.begin(file, at: 0)
+        var parser = QueryFileParser(file)
         guard let query = parser.parse(&diagnostics).first else { throw Mistake(0, "\(diagnostics.list)") }
-        return try self.analyzer.function(for: query, &diagnostics)
+        return try (analyzer ?? self.analyzers[self.analyzers.count - 1]).function(for: query, &diagnostics)
+    }
+
+    /// Returns the function of a valid statement for each case of `Defaults`, or none if the generator rejects it.
+    mutating func functions(for sql: String, returnsRows: Bool) -> [QueryFunction] {
+        do throws(Mistake) {
+            return try self.analyzers.map { analyzer throws(Mistake) in
+                try self.function(sql, returnsRows: returnsRows, analyzer)
+            }
+        } catch {
+            if error.isUnproven { self.unproven.append(sql) } else { self.report(error, sql) }
+            return []
+        }
+    }
+
+    /// Checks that the types of a statement stay if its ORDER BY clauses are removed, or if it gets one.
+    mutating func compareSorting(of sql: String, _ function: QueryFunction) {
+        var other = sql.replacing(/\/\*<\*\/.*?\/\*>\*\//, with: "")
+        if other == sql { other += " ORDER BY \(self.random.below(max(1, function.columns.count)) + 1) DESC" }
+        guard !function.columns.isEmpty, let changed = try? self.function(other, returnsRows: true) else { return }
+        self.sortings += 1
+        if changed.columns.map(\.type) != function.columns.map(\.type) {
+            self.contradictions.append("the types of \(sql) differ from those of \(other)")
+        }
+    }
+
+    /// Removes, repeats, or replaces a token. The generator must reject the result, or keep its meaning.
+    mutating func damage(_ statement: String) {
+        let sql = SQLText(statement)
+        let (chosen, other) = (self.random.below(sql.count), sql.text(self.random.below(sql.count)))
+        let new = ["", other, other + " " + sql.text(chosen), "*", "?", "(\(sql.text(chosen)))"][self.random.below(6)]
+        let damaged = sql.text { $0 == chosen ? " \(new) " : nil }
+        guard let function = try? self.function(damaged, returnsRows: true), function.parameters.isEmpty,
+            case .text(let text, _) = function.pieces[0]
+        else { return }
+        self.compare(text, [], with: damaged, [])
     }
 
     /// Checks that stored parameters and returned columns have the names and types of their columns.
@@ -55,7 +97,8 @@ struct FunctionComparison {
     /// with the same arguments, and compares the results and all tables.
     mutating func compareEffects(of statement: String) {
         let tokens = SQLText(statement)
-        let chosen = tokens.tokens.filter { ($0.kind == .number || $0.kind == .string) && self.random.chance(40) }
+        let share = [0, 40, 40][self.random.below(3)]
+        let chosen = tokens.tokens.filter { ($0.kind == .number || $0.kind == .string) && self.random.chance(share) }
         let style = ["", "?", "$", ":p", "@p"].randomElement(using: &self.random)!
         let numbers = style.isEmpty ? Array(chosen.indices) : chosen.indices.shuffled(using: &self.random)
         var (sql, end, arguments) = ("", 0, Array(repeating: "", count: chosen.count))
@@ -69,11 +112,10 @@ struct FunctionComparison {
         let function: QueryFunction
         do { function = try self.function(sql, returnsRows: original.columnCount > 0) } catch {
             // SQLite can compare a parameter with columns of several types. The author must then choose one.
-            if !error.message.contains("choose one with") { self.contradictions.append("\(error.message): \(sql)") }
+            if !error.message.contains("choose one with") { self.report(error, sql) }
             return
         }
         guard case .text(let text, let indexes) = function.pieces[0] else { return }
-        self.count += 1
         // A caller passes a named parameter by its label, and the others in the order of their numbers.
         let sent = indexes.map { function.parameters[$0] }.map { parameter in
             arguments[style.hasSuffix("p") ? Int(parameter.name.dropFirst())! - 1 : parameter.position]
@@ -81,21 +123,33 @@ struct FunctionComparison {
         let bound = arguments.indices.map { index in
             arguments[original.parameterName(index + 1).map { Int($0.dropFirst(style.count))! - 1 } ?? index]
         }
+        self.compare(text, sent, with: sql, bound)
+    }
+
+    private mutating func compare(_ text: String, _ sent: [String], with sql: String, _ bound: [String]) {
+        self.count += 1
         for database in self.databases
         where self.effects(text, sent, in: database) != self.effects(sql, bound, in: database) {
             return self.contradictions.append("\(text) with \(sent) differs from \(sql) with \(bound)")
         }
     }
 
-    /// Returns the result of a statement and the content of the tables afterwards, and restores the database.
-    private func effects(_ sql: String, _ literals: [String], in database: Database) -> [[String]] {
-        try? database.run("BEGIN")
-        defer { try? database.run("ROLLBACK") }
-        let tables = self.analyzer.schema.tables.map { "SELECT * FROM \($0.name)" }
-        return [Self.rows(sql, literals, database)] + tables.map { Self.rows($0, [], database) }
+    private mutating func report(_ mistake: Mistake, _ sql: String) {
+        self.contradictions.append("\(mistake.message): \(sql)")
     }
 
-    private static func rows(_ sql: String, _ literals: [String], _ database: Database) -> [String] {
+    /// Returns the result of a statement and the content of the tables afterwards, and restores the database.
+    private func effects(_ sql: String, _ literals: [String], in database: Database) -> [[[UInt8]]] {
+        try? database.run("BEGIN")
+        defer { try? database.run("ROLLBACK") }
+        let changes = sqlite3_total_changes(database.connection)
+        let result = Self.rows(sql, literals, database)
+        guard sqlite3_total_changes(database.connection) != changes else { return [result] }
+        let tables = self.analyzers[0].schema.tables.filter { !$0.isView }
+        return [result] + tables.map { Self.rows("SELECT * FROM \($0.name)", [], database) }
+    }
+
+    private static func rows(_ sql: String, _ literals: [String], _ database: Database) -> [[UInt8]] {
         var statement: OpaquePointer?
         var values: OpaquePointer?
         sqlite3_prepare_v2(database.connection, sql, -1, &statement, nil)
@@ -106,16 +160,21 @@ struct FunctionComparison {
         for index in 0..<Int32(literals.count) {
             sqlite3_bind_value(statement, index + 1, sqlite3_column_value(values, index))
         }
-        var rows: [String] = []
+        var rows: [[UInt8]] = []
         while true {
             let code = sqlite3_step(statement)
-            guard code == SQLITE_ROW else { return rows + ["code \(code)"] }
+            guard code == SQLITE_ROW else { return rows + [[UInt8(code)]] }
             rows += (0..<sqlite3_column_count(statement)).map { column in
                 let type = sqlite3_column_type(statement, column)
                 let bytes = sqlite3_column_blob(statement, column)
                 let count = Int(sqlite3_column_bytes(statement, column))
-                return "\(type) \(Array(UnsafeRawBufferPointer(start: bytes, count: count)))"
+                return [UInt8(type)] + UnsafeRawBufferPointer(start: bytes, count: count)
             }
         }
     }
+}
+
+extension Mistake {
+    /// Whether the generator asks the author to name the columns.
+    fileprivate var isUnproven: Bool { self.message.contains("by name") }
 }

@@ -45,12 +45,18 @@ struct RandomSchema {
     }
 
     private(set) var tables: [Table] = []
+    private(set) var views: [String] = []
     private(set) var definitions: [String] = []
 
     init(using random: inout SeededRandom) {
         for number in 0..<Int.random(in: 2...4, using: &random) { self.addTable("t\(number)", using: &random) }
         self.definitions.append("CREATE TABLE log (id INTEGER PRIMARY KEY AUTOINCREMENT, event TEXT NOT NULL, value)")
         for table in self.tables where random.once(in: 2) { self.addTrigger(table, using: &random) }
+        for (number, query) in ["t0 ORDER BY c0 LIMIT 5", "t0 LEFT JOIN t1 USING (c0)"].enumerated()
+        where random.once(in: 2) {
+            self.views.append("v\(number)")
+            self.definitions.append("CREATE VIEW v\(number) AS SELECT * FROM \(query)")
+        }
     }
 
     private mutating func addTrigger(_ table: Table, using random: inout SeededRandom) {
@@ -84,8 +90,10 @@ struct RandomSchema {
         }
         if let source = columns.last(where: { $0.kind == .integer }), random.once(in: 5) {
             let storage = Bool.random(using: &random) ? "STORED" : "VIRTUAL"
-            columns.append(Column(name: "g", kind: .integer, isNotNull: source.isNotNull, isGenerated: true))
-            definitions.append("g INTEGER\(source.isNotNull ? " NOT NULL" : "") AS (\(source.name) + 1) \(storage)")
+            let place = Int.random(in: 1...columns.count, using: &random)
+            columns.insert(Column(name: "g", kind: .integer, isNotNull: source.isNotNull, isGenerated: true), at: place)
+            definitions.insert(
+                "g INTEGER\(source.isNotNull ? " NOT NULL" : "") AS (\(source.name) + 1) \(storage)", at: place)
         }
         let options = ((isStrict ? [" STRICT"] : []) + (isWithoutRowID ? [" WITHOUT ROWID"] : [])).joined(
             separator: ",")

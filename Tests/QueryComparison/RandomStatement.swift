@@ -24,6 +24,9 @@ struct RandomStatement {
         return "a\(self.aliases)"
     }
 
+    /// Returns an ORDER BY clause between marks, by which the comparison finds it.
+    static func sorting(_ terms: String) -> String { " /*<*/ ORDER BY \(terms) /*>*/" }
+
     mutating func statement() -> String {
         switch self.random.below(24) {
         case 0, 20, 21: return self.insert()
@@ -36,7 +39,7 @@ struct RandomStatement {
         case 5, 6:
             let kinds = self.kinds()
             let operation = self.pick(["UNION", "UNION ALL", "INTERSECT", "EXCEPT"])
-            let order = self.chance(30) ? " ORDER BY 1" : ""
+            let order = self.chance(30) ? Self.sorting("1") : ""
             return "\(self.select(kinds, 2).sql) \(operation) \(self.select(kinds, 2).sql)\(order)"
         default: return self.select(nil, 0).sql
         }
@@ -144,9 +147,9 @@ struct RandomStatement {
             let value = isWindow ? self.windowFunction(kind, scope) : self.expression(kind, scope, depth + 1)
             return "\(value) AS k\(index)"
         }
-        let order = depth < 2 && self.chance(20) ? " ORDER BY \(self.expression(.integer, scope, 2))" : ""
+        let order = depth < 2 && self.chance(25) ? Self.sorting(self.expression(.integer, scope, 2)) : ""
         let sql = "SELECT \(distinct)\(items.joined(separator: ", ")) FROM \(from)\(whereClause)"
-        return (sql + (distinct.isEmpty && depth == 0 ? order : "") + limit, kinds)
+        return (sql + order + limit, kinds)
     }
 
     private mutating func grouped(

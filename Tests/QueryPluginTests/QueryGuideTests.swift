@@ -22,8 +22,8 @@ struct QueryGuideTests {
     @Test func examplesRun() async throws {
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, database in
             let (url, yesterday) = (try #require(URL(string: "https://swift.org/")), Date.now - 86_400)
-
             try await database.migrate(Migrations.all)
+
             let id = try await database.addBookmark(url: url, tags: ["swift"])
             let recent = try await database.recentBookmarks(since: yesterday).collect()
 

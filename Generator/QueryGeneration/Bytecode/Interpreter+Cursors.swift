@@ -12,7 +12,10 @@ extension Interpreter {
             self.move(p1, &state)
             state.cursors[p1].canBeOnRow = false
             state.cursors[p1].canBeOnNullRow = true
-        case .column, .vColumn: self.write(p3, self.column(p2, of: p1, state), &state)
+        case .column, .vColumn:
+            let value = self.column(p2, of: p1, state)
+            if self.defaults != .first, self.hasNoRows(p1, state) { return nil }
+            self.write(p3, value, &state)
         case .rowid, .idxRowid: self.write(p2, self.rowID(of: p1, state), &state)
         case .makeRecord:
             self.convert(instruction.p4, from: p1, &state)
@@ -42,12 +45,7 @@ extension Interpreter {
             self.enter(p2, state)
             self.limit(instruction, &state)
         case .vFilter:
-            // Register P3 + 1 contains the number of arguments, and the next registers contain the arguments. MATCH and
-            // functions for JSON expect text.
-            let count = self.program[..<position].last { $0.opcode == .integer && $0.p2 == p3 + 1 }?.p1 ?? 0
-            for register in p3 + 2..<p3 + 2 + count {
-                self.use(state, register, at: position << 8 | register & 0xff, Use(strength: .operand, classes: .text))
-            }
+            self.useArguments(instruction, position, state)
             self.positioned(instruction, position, &state)
         case .rewind, .seekGE, .seekGT, .seekLE, .seekLT, .seekRowid, .notExists, .found, .notFound, .noConflict:
             self.useKey(instruction, position, state)
@@ -146,7 +144,8 @@ extension Interpreter {
 
     private func field(_ value: Value) -> Relation.Field {
         Relation.Field(
-            classes: value.classes, origin: value.origin, parameters: self.parameters(in: value))
+            classes: value.classes, origin: value.origin, parameters: self.parameters(in: value),
+            record: self.defaults == .first ? -1 : value.record)
     }
 
     /// Returns the value of ``Value/parameter`` for a field. A field can contain several parameters, as in
@@ -172,25 +171,34 @@ extension Interpreter {
         }
     }
 
+    /// Returns `true` if a cursor must be on a row of a temporary table into which no path has inserted so far. The
+    /// path is unreachable until one does, and ``run()`` then follows it again.
+    private func hasNoRows(_ cursor: Int, _ state: MachineState) -> Bool {
+        let relation = self.relations[max(0, self.relation(of: cursor, state))]
+        return relation.isTemporary && relation.fields.isEmpty && !relation.isOpen
+            && !state.cursors[cursor].canBeOnNullRow
+    }
+
     private func column(_ index: Int, of cursor: Int, _ state: MachineState) -> Value {
         let position = state.cursors[cursor]
         guard position.canBeOnRow else { return .null }
         let relation = max(0, self.relation(of: cursor, state))
         self.wasRead[relation] = true
         let fields = self.relations[relation].fields
-        guard index < fields.count else {
-            let isKnown = self.relations[relation].isTemporary
-            return isKnown ? .null : Value(classes: .any, origin: .unknown)
+        let (isTemporary, isOpen) = (self.relations[relation].isTemporary, self.relations[relation].isOpen)
+        guard index < fields.count, !(isTemporary && isOpen) else {
+            return isTemporary && !isOpen ? .null : Value(classes: .any, origin: .unknown)
         }
         let field = fields[index]
         var classes = field.classes
         if index < 64, position.notNull >> UInt64(index) & 1 != 0 { classes = classes.notNull }
         if position.canBeOnNullRow { classes = classes | .null }
-        let source = Self.source(cursor, index, field.origin)
+        // Two fields of a temporary table can come from the same column in different rows.
+        let source = Self.source(cursor, index, isTemporary ? .unknown : field.origin)
         if let fact = state.facts.first(where: { $0.source == source }) { classes = classes & fact.classes }
         return Value(
             classes: classes, origin: field.origin,
-            parameter: self.parameter(of: field), source: source)
+            parameter: self.parameter(of: field), source: source, record: field.record)
     }
 
     private func rowID(of cursor: Int, _ state: MachineState) -> Value {
@@ -218,7 +226,11 @@ extension Interpreter {
             let classes = known.classes | field.classes
             let origin = known.origin.joined(with: field.origin, in: self.schema)
             let new = field.parameters.filter { !known.parameters.contains($0) }
-            guard classes != known.classes || origin != known.origin || !new.isEmpty else { continue }
+            let record = Value.record(known.record, or: field.record)
+            guard classes != known.classes || origin != known.origin || !new.isEmpty || record != known.record else {
+                continue
+            }
+            known.record = record
             known.classes = classes
             known.origin = origin
             known.parameters += new
@@ -228,13 +240,27 @@ extension Interpreter {
         if hasGrown, self.wasRead[relation] { self.isStale = true }
     }
 
+    /// Records that a relation has received a row about which nothing is known.
+    private func open(_ relation: Int) {
+        if !self.relations[relation].isOpen, self.wasRead[relation] { self.isStale = true }
+        self.relations[relation].isOpen = true
+    }
+
     private func insert(_ instruction: Instruction, _ position: Int, _ state: inout MachineState) {
-        let record = max(0, Int(self.read(instruction.p2, state).record))
+        let row = self.read(instruction.p2, state)
+        let record = max(0, Int(row.record))
         self.wasRead[record] = true
         let fields = self.relations[record].fields
         self.move(instruction.p1, &state)
         guard case .relation(let target) = self.contents[instruction.p1], target > 0 else { return }
-        if self.relations[target].isTemporary { return self.grow(target, with: fields) }
+        if self.relations[target].isTemporary {
+            if self.defaults == .first {
+                if record == 0, row.source != 0 { self.hasLostRows = true }
+            } else if self.relations[record].isOpen {
+                self.open(target)
+            }
+            return self.grow(target, with: fields)
+        }
         let columns = self.relations[target].fields
         for (index, field) in fields.enumerated() where index < columns.count {
             for parameter in field.parameters {
@@ -297,6 +323,47 @@ extension Interpreter {
         }
     }
 
+    /// Returns the virtual table that an instruction opens or changes.
+    func virtualTable(_ instruction: Instruction) -> Relation? {
+        guard var table = self.schema.virtualTables[instruction.p4] else { return nil }
+        guard self.defaults != .first, table.module == "fts3" || table.module == "fts4" else { return table }
+        for (index, field) in table.fields.enumerated() {
+            // This name of the rowid has no declared type, so the schema takes it for text.
+            guard let column = field.origin.column.map({ self.schema.columns[$0] }), column.name == "docid",
+                column.isHidden, !column.isConfigured
+            else { continue }
+            table.fields[index] = Relation.Field(classes: .integer)
+        }
+        return table
+    }
+
+    /// Records the values that a search passes to a virtual table.
+    private func useArguments(_ instruction: Instruction, _ position: Int, _ state: MachineState) {
+        // Register P3 contains the number of the plan, and the next one the number of arguments, which follow it.
+        func constant(_ register: Int) -> Int {
+            self.program[..<position].last { $0.opcode == .integer && $0.p2 == register }?.p1 ?? 0
+        }
+        let table = self.relations[max(0, self.relation(of: instruction.p1, state))]
+        let plan = Array(instruction.p4.utf8)
+        for index in 0..<constant(instruction.p3 + 1) {
+            // MATCH and the functions for JSON expect text.
+            var use = Use(strength: .operand, classes: .text)
+            switch self.defaults == .first ? nil : table.module {
+            case "rtree", "rtree_i32":
+                // The plan is empty for a search by ID. Otherwise, it has an operator and a digit for each argument.
+                let column = 2 * index + 1 < plan.count ? Int(plan[2 * index + 1]) - Int(UInt8(ascii: "0")) + 1 : 0
+                guard table.fields.indices.contains(column) else { break }
+                use = Use(Value(classes: table.fields[column].classes, origin: table.fields[column].origin))
+            case "fts3", "fts4":
+                // Plans from 2 on begin with the text to match. All other arguments are IDs.
+                if index > 0 || constant(instruction.p3) & 0xffff < 2 { use.classes = .integer }
+            default: break
+            }
+            let register = instruction.p3 + 2 + index
+            self.use(state, register, at: position << 8 | register & 0xff, use)
+        }
+    }
+
     /// Gives a parameter the type of an `id:` setting if its register becomes the rowid of a row.
     func useAsID(_ register: Int, at position: Int, _ state: MachineState) {
         guard let insert = self.program[position...].first(where: { $0.opcode == .insert && $0.p3 == register }) else {
@@ -309,7 +376,7 @@ extension Interpreter {
 
     private func updateVirtualTable(_ instruction: Instruction, _ position: Int, _ state: MachineState) {
         // The registers contain the old and the new rowid, and then the columns.
-        guard let table = self.schema.virtualTables[instruction.p4] else { return }
+        guard let table = self.virtualTable(instruction) else { return }
         for (index, column) in table.fields.enumerated() where index + 2 < instruction.p2 {
             self.use(
                 state, instruction.p3 + 2 + index, at: position << 8 | index,

@@ -86,7 +86,11 @@ extension Interpreter {
         case .typeCheck:
             // A STRICT table converts the values of a row before it checks them.
             let affinities = ["INT": "D", "INTEGER": "D", "REAL": "E", "TEXT": "B"]
-            let columns = self.schema.columns[self.schema.table(instruction.p4)?.columns ?? 0..<0].filter(\.isStored)
+            let all = self.schema.columns[self.schema.table(instruction.p4)?.columns ?? 0..<0]
+            // From 2 on, P3 selects one column. Older versions of SQLite copy it from the MakeRecord that follows.
+            let next = self.program[position + 1]
+            let isRow = p3 < 2 || (next.opcode == .makeRecord && (next.p1, next.p2, next.p3) == (p1, p2, p3))
+            let columns = isRow ? all.filter(\.isStored) : Array(all.dropFirst(p3 - 2).prefix(1))
             self.convert(columns.map { affinities[$0.declaredType.uppercased()] ?? "A" }.joined(), from: p1, &state)
         case .cast: self.runCast(instruction, position, &state)
         case .add, .subtract, .multiply, .divide, .remainder, .bitAnd, .bitOr, .shiftLeft, .shiftRight, .concat, .and,

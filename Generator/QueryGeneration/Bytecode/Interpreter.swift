@@ -31,6 +31,7 @@ final class Interpreter {
 
     let program: [Instruction]
     let schema: Schema
+    let defaults: Defaults
     /// The possible values of the parameters. Indexes start at one.
     let parameters: [Relation.Field]
 
@@ -62,13 +63,16 @@ final class Interpreter {
     private var remainingSteps = 60_000
     /// Whether the program did something that the analysis does not support.
     var hasFailed = false
+    /// Whether the first defaults took rows from a sorter for NULL, so that ``columns`` can lack possible values.
+    var hasLostRows = false
 
     /// The possible values of the result's columns.
     var columns: [Relation.Field] = []
     /// The uses of each parameter, by instruction.
     var uses: [Int: [Int: Use]] = [:]
 
-    init(_ program: [Instruction], _ schema: Schema, parameters: [Relation.Field]) {
+    init(_ program: [Instruction], _ schema: Schema, _ defaults: Defaults, parameters: [Relation.Field]) {
+        self.defaults = defaults
         self.program = program
         self.schema = schema
         self.parameters = parameters
@@ -180,15 +184,17 @@ final class Interpreter {
             self.setContent(.relation(self.add(tree)), of: cursor)
         case .openEphemeral: self.setContent(.relation(self.add(Relation(isTemporary: true))), of: cursor)
         case .vOpen:
-            guard let table = self.schema.virtualTables[instruction.p4] else {
+            guard let table = self.virtualTable(instruction) else {
                 return self.setContent(.relation(0), of: cursor)
             }
             self.setContent(.relation(self.add(table)), of: cursor)
         case .openPseudo:
             self.setContent(.register(instruction.p2), of: cursor)
             self.cursorsOfRegister[instruction.p2, default: []].append(cursor)
-        case .openDup, .nullRow: self.reserve(cursor)
-        default: break
+        case .openDup: self.reserve(max(cursor, instruction.p2))
+        case .deferredSeek: self.reserve(max(cursor, instruction.p3))
+        // A program can name a cursor that it never opens, in instructions that it never reaches.
+        default: if instruction.opcode.usesCursor { self.reserve(cursor) }
         }
     }
 

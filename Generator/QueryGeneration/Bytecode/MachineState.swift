@@ -41,10 +41,13 @@ struct Value {
         if self.parameter == 0 { result.parameter = other.parameter }
         if self.parameter != 0, other.parameter != 0, self.parameter != other.parameter { result.parameter = -1 }
         if self.source != other.source { result.source = 0 }
-        if self.record < 0 { result.record = other.record }
-        // Relation 0 is ``Relation/unknown``.
-        if self.record >= 0, other.record >= 0, self.record != other.record { result.record = 0 }
+        result.record = Self.record(self.record, or: other.record)
         return result
+    }
+
+    /// Returns ``record`` for a value that can be either of two. Relation 0 is ``Relation/unknown``.
+    static func record(_ first: Int32, or second: Int32) -> Int32 {
+        first < 0 || second < 0 || first == second ? max(first, second) : 0
     }
 }
 

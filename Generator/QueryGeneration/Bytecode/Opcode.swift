@@ -83,11 +83,22 @@ enum Opcode: UInt8, CaseIterable {
         }
     }
 
+    /// Whether P1 is a cursor that another instruction opens.
+    var usesCursor: Bool {
+        switch self {
+        case .nullRow, .ifNullRow, .column, .vColumn, .rowid, .idxRowid, .insert, .idxInsert, .rowData, .sorterData,
+            .next, .rewind, .seekGE, .seekGT, .seekLE, .seekLT, .seekRowid, .notExists, .found, .notFound, .noConflict,
+            .idxLE, .idxGT, .idxLT, .idxGE, .vFilter, .changesCursor:
+            true
+        default: false
+        }
+    }
+
     /// Whether the analysis needs P4.
     var usesP4: Bool {
         switch self {
         case .function, .pureFunc, .aggStep, .aggInverse, .aggValue, .aggFinal, .affinity, .makeRecord, .vOpen,
-            .vUpdate, .typeCheck,
+            .vUpdate, .vFilter, .typeCheck,
             .seekGE, .seekGT, .seekLE, .seekLT, .found, .notFound, .noConflict, .idxLE, .idxGT, .idxLT, .idxGE, .real,
             .int64, .variable:
             true

@@ -5,6 +5,8 @@ struct Relation {
         var origin = Origin.unknown
         /// The parameters whose values the field contains.
         var parameters: [Int] = []
+        /// The relation whose row the field contains, or -1 if it contains no row. A sorter can store whole rows.
+        var record: Int32 = -1
         /// Whether an index sorts the field in descending order.
         var isDescending = false
     }
@@ -16,6 +18,8 @@ struct Relation {
     var isOpen = false
     /// Whether the statement itself writes the rows. In this case, the analysis adds the fields.
     var isTemporary = false
+    /// The module of a virtual table in lowercase, such as `rtree`.
+    var module: String?
 
     /// A relation about which nothing is known.
     static let unknown = Relation(isOpen: true)

@@ -25,8 +25,10 @@ struct StatementAnalysis {
     /// The program with the instructions for AUTOINCREMENT, or `nil` if it has none.
     private var completeProgram: [Instruction]?
     private let schema: Schema
+    private let defaults: Defaults
 
-    init(_ sql: String, in database: Database, _ schema: Schema) throws(SQLError) {
+    init(_ sql: String, in database: Database, _ schema: Schema, _ defaults: Defaults) throws(SQLError) {
+        self.defaults = defaults
         self.program = try Instruction.program(of: sql, in: database)
         self.schema = schema
         guard var program = self.program else { return }
@@ -49,10 +51,14 @@ struct StatementAnalysis {
 
     /// The analysis of the first release, which knew no types in tables with AUTOINCREMENT, or `nil` if it is the same.
     var released: StatementAnalysis? {
-        guard let program = self.completeProgram else { return nil }
+        guard self.defaults == .first, let program = self.completeProgram else { return nil }
         var analysis = self
         analysis.program = program
         return analysis
+    }
+
+    private func interpreter(_ program: [Instruction], _ parameters: [Relation.Field]) -> Interpreter {
+        Interpreter(program, self.schema, self.defaults, parameters: parameters)
     }
 
     /// Determines how the statement uses its parameters.
@@ -60,7 +66,7 @@ struct StatementAnalysis {
         var result = Array(repeating: Parameter(), count: count)
         guard count > 0, let program = self.program else { return result }
         let unknown = Relation.Field(classes: .any)
-        let interpreter = Interpreter(program, self.schema, parameters: Array(repeating: unknown, count: count))
+        let interpreter = self.interpreter(program, Array(repeating: unknown, count: count))
         guard interpreter.run() else { return result }
         for (parameter, uses) in interpreter.uses {
             result[parameter - 1] = self.parameter(uses.sorted { $0.key < $1.key }.map(\.value))
@@ -121,21 +127,35 @@ struct StatementAnalysis {
     ///   - statement: The prepared statement, whose declared types are used if the bytecode cannot be analyzed.
     func columns(parameters: [Relation.Field], of statement: Statement) -> [Column] {
         if let program = self.program {
-            let interpreter = Interpreter(program, self.schema, parameters: parameters)
+            let interpreter = self.interpreter(program, parameters)
             if interpreter.run(), interpreter.columns.count == statement.columnCount {
-                return interpreter.columns.enumerated().map { index, field in
+                let columns = interpreter.columns.enumerated().map { index, field in
                     // If the analysis finds no possible row, use the declared type.
                     field.classes.isEmpty ? self.declared(index, statement) : self.column(field)
                 }
+                return interpreter.hasLostRows ? self.corrected(columns, program, parameters) : columns
             }
         }
         return (0..<statement.columnCount).map { self.declared($0, statement) }
     }
 
+    /// Replaces those types of the first defaults that cannot decode all values of their columns.
+    private func corrected(_ columns: [Column], _ program: [Instruction], _ parameters: [Relation.Field]) -> [Column] {
+        let interpreter = Interpreter(program, self.schema, .second, parameters: parameters)
+        guard interpreter.run(), interpreter.columns.count == columns.count else { return columns }
+        return zip(columns, interpreter.columns).map { column, field in
+            // A Double also decodes an INTEGER.
+            let classes = column.type.classes == .real ? .number : column.type.classes
+            var corrected = field.classes.notNull.isSubset(of: classes) ? column : self.column(field)
+            corrected.canBeNull = column.canBeNull || field.classes.canBeNull
+            return corrected
+        }
+    }
+
     /// Returns the indexes of the columns for which the bytecode can produce NULL.
     func nullableColumns(parameters: [Relation.Field]) -> [Int] {
         guard let program = self.program else { return [] }
-        let interpreter = Interpreter(program, self.schema, parameters: parameters)
+        let interpreter = self.interpreter(program, parameters)
         guard interpreter.run() else { return [] }
         return interpreter.columns.indices.filter { interpreter.columns[$0].classes.canBeNull }
     }

@@ -29,7 +29,7 @@ struct ColumnEnum {
         let items = list.split { sql.isSymbol($0, ",") }.map(Array.init).filter { !sql.isWord($0[0], "NULL") }
         let texts = items.compactMap { $0.count == 1 && sql.tokens[$0[0]].kind != .word ? sql.name($0[0]) : nil }
         let isText = texts.count == items.count
-        let values = isText ? texts : items.compactMap { Self.integer($0.map(sql.text).joined()) }
+        let values = isText ? texts : items.compactMap { Self.integer($0.map { sql.text($0) }.joined()) }
         guard values.count == items.count, !values.isEmpty else {
             throw Mistake(setting.offset, "the values of an enum must be all text or all integers")
         }

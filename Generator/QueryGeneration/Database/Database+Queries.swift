@@ -8,4 +8,13 @@ extension Database {
         }
         return definitions
     }
+
+    /// Returns `true` if a virtual table keeps its content in a table with this name.
+    func hasShadowTable(_ name: String) -> Bool {
+        var exists = false
+        try? self.rows("SELECT 1 FROM pragma_table_list(\(Schema.quoted(name))) WHERE type = 'shadow'") { _ in
+            exists = true
+        }
+        return exists
+    }
 }

@@ -30,6 +30,14 @@ final class Database {
     /// Rejects direct changes to the schema and to the tables behind virtual tables, as a node does.
     func becomeDefensive() { _ = dqlite_sqlite3_set(self.connection, SQLITE_DBCONFIG_DEFENSIVE, 1) }
 
+    /// Runs a closure in which an unknown name in double quotes is an error instead of a string.
+    func withoutQuotedStrings<Result>(_ body: () -> Result) -> Result {
+        let wasAllowed = (try? self.prepare("SELECT \"text\"")) != nil
+        _ = dqlite_sqlite3_set(self.connection, SQLITE_DBCONFIG_DQS_DML, 0)
+        defer { _ = dqlite_sqlite3_set(self.connection, SQLITE_DBCONFIG_DQS_DML, wasAllowed ? 1 : 0) }
+        return body()
+    }
+
     /// Runs a closure with another limit for the depth of expressions.
     func withExpressionDepth<Result>(
         _ depth: Int32, _ body: () throws(SQLError) -> Result

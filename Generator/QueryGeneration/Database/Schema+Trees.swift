@@ -52,7 +52,9 @@ extension Schema {
     private mutating func addVirtualTable(_ name: String, _ columns: Range<Int>, _ database: Database) throws(SQLError)
     {
         guard let key = try Self.virtualTableKey(name, database) else { return }
-        self.virtualTables[key] = Relation(fields: columns.map(self.field), isOpen: true)
+        let sql = database.definitions(of: name).first ?? SQLText("")
+        let module = sql.first(from: 0, depth: 0) { sql.isWord($0 - 1, "USING") }.flatMap(sql.name)?.lowercased()
+        self.virtualTables[key] = Relation(fields: columns.map(self.field), isOpen: true, module: module)
     }
 
     /// Adds a table-valued function for JSON. SQLite's documentation defines which columns can be NULL.

@@ -5,6 +5,7 @@ struct MigrationRunner {
     /// Views and foreign keys that refer to something that does not exist, with the migration that caused this. A later
     /// migration can still repair them.
     private var unresolved: [String: (file: SourceFile, mistake: Mistake)] = [:]
+    private var defaults = ColumnDefaults()
 
     /// A migration, as the generated program contains it.
     struct Migration {
@@ -29,7 +30,10 @@ struct MigrationRunner {
     ///
     /// - Returns: `true` if all migrations were applied.
     mutating func run(_ files: [MigrationFile], _ diagnostics: inout Diagnostics) -> Bool {
+        // A default can be the reason why a migration fails.
+        defer { self.defaults.report(self.database, &diagnostics) }
         for file in files {
+            ErrorOutput.begin(file.source, at: 0)
             do throws(Mistake) { try self.apply(file, &diagnostics) } catch {
                 diagnostics.error(file.source, error.offset, error.message)
             }
@@ -57,7 +61,7 @@ struct MigrationRunner {
             while first < part.upperBound {
                 if sql.isSymbol(first, ";") {
                     first += 1
-                } else if let end = try script.omitStatement(first..<part.upperBound, &diagnostics) {
+                } else if let end = try script.omitStatement(first..<part.upperBound, self.database, &diagnostics) {
                     first = end
                 } else {
                     let rest = text[(sql.offset(first) - start)...]
@@ -79,10 +83,11 @@ struct MigrationRunner {
     }
 
     /// Runs the first statement in `text`, which has the given tokens. Returns the index of the token after it.
-    private func run(
+    private mutating func run(
         _ text: ArraySlice<UInt8>, _ sql: SQLText, _ tokens: Range<Int>, _ diagnostics: inout Diagnostics
     ) throws(Mistake) -> Int {
         let (first, start) = (tokens.lowerBound, sql.offset(tokens.lowerBound))
+        ErrorOutput.begin(sql.file, at: start)
         let depth = sql.isWord(first, in: ["CREATE", "ALTER"]) ? Self.maximumDefinitionDepth : 1000
         let (statement, length) = try self.located(sql, at: start) { () throws(SQLError) in
             try self.database.withExpressionDepth(depth) { () throws(SQLError) in try self.database.prepareFirst(text) }
@@ -102,6 +107,7 @@ struct MigrationRunner {
             // Like a node, run a query only up to its first row.
             while let statement, try statement.step(), !statement.isReadOnly {}
         }
+        if sql.isWord(first, in: ["CREATE", "ALTER"]) { self.defaults.check(sql, first..<end, self.database) }
         return end
     }
 

@@ -34,6 +34,7 @@ struct MigrationScript {
         file.checkEncoding(&log, advice: advice) {
             (sections + tokens.filter { $0.kind == .comment }.map(\.range)).sorted { $0.lowerBound < $1.lowerBound }
         }
+        file.checkInvisibleCharacters(in: tokens.filter { $0.kind != .comment }, &log)
         if let last = tokens.last, last.kind == .comment, !last.isClosed { throw last.unclosed }
         try self.readComments(tokens, hasPlaceholders: migration.isFlyway, &log)
     }
@@ -152,7 +153,9 @@ struct MigrationScript {
     /// Leaves out the first statement in a range of tokens, if it cannot or need not run in a migration's transaction.
     ///
     /// - Returns: The index of the token after the statement, or `nil` if the statement has to run.
-    mutating func omitStatement(_ tokens: Range<Int>, _ log: inout Diagnostics) throws(Mistake) -> Int? {
+    mutating func omitStatement(
+        _ tokens: Range<Int>, _ database: Database, _ log: inout Diagnostics
+    ) throws(Mistake) -> Int? {
         let (sql, first) = (self.sql, tokens.lowerBound)
         let offset = sql.offset(first)
         guard let word = sql.name(first)?.uppercased(), sql.tokens[first].kind == .word else { return nil }
@@ -175,7 +178,10 @@ struct MigrationScript {
             guard try Self.omitsPragma(sql, first + 1..<end) else { return nil }
         case "CREATE" where sql.isWord(first + 1, "TABLE"):
             // The command .schema of sqlite3 prints these tables, but only SQLite can create them.
-            guard ["sqlite_sequence", "sqlite_stat1", "sqlite_stat4"].contains(sql.name(first + 2)) else { return nil }
+            let isShadow = sql.isWord(first + 4, "EXISTS") && sql.name(first + 5).map(database.hasShadowTable) == true
+            guard isShadow || ["sqlite_sequence", "sqlite_stat1", "sqlite_stat4"].contains(sql.name(first + 2)) else {
+                return nil
+            }
         default: return nil
         }
         let next = min(end + 1, tokens.upperBound)

@@ -18,29 +18,35 @@ struct ColumnExpansion {
 
     /// Keywords that end the list of result columns.
     static let endsOfItems: [StaticString] = ["FROM", "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT"]
-    private static let endsOfFrom: [StaticString] = [
-        "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "UNION", "INTERSECT", "EXCEPT", "RETURNING",
-    ]
-    private static let statements: [StaticString] = ["SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"]
 
     /// Returns the changes, in the order of the text.
-    func edits() throws(SQLError) -> [Edit] {
+    func edits() throws(Mistake) -> [Edit] {
         var edits: [Edit] = []
+        var aliases: [Int: String] = [:]
         if let edit = self.insertedColumns() { edits.append(edit) }
         for star in 0..<self.sql.count where self.isStar(star) {
             guard let select = self.start(of: star) else { continue }
             // In `book.*`, the expression starts at the name of the table.
-            var first = star
-            while self.sql.isSymbol(first - 1, ".") { first -= 2 }
-            let item = self.sql.file.text(self.sql.offset(first)..<self.sql.tokens[star].range.upperBound)
+            let first = self.sql.isSymbol(star - 1, ".") ? star - 2 : star
             let columns =
                 self.sql.isWord(select, "RETURNING")
-                ? self.returnedColumns() : try self.selectedColumns(item, at: star, select)
-            guard let columns else { continue }
+                ? self.returnedColumns()
+                : self.selectedColumns(of: first == star ? nil : self.sql.name(first), at: star, select, &aliases)
+            guard let columns, !columns.isEmpty else {
+                // A subquery can keep its `*`, but the function reads the columns of the result by position.
+                guard select == self.result else { continue }
+                throw Mistake(self.sql.offset(first), "the columns of * cannot be determined here; list them by name")
+            }
             edits.append(
                 Edit(
                     range: self.sql.offset(first)..<self.sql.tokens[star].range.upperBound,
                     text: columns.joined(separator: ", "), resultColumns: select == self.result ? columns.count : nil))
+        }
+        for (token, alias) in aliases {
+            let place = self.sql.tokens[token].range.upperBound
+            let isTouched = token + 1 < self.sql.count && self.sql.offset(token + 1) == place
+            let space = isTouched && self.sql.tokens[token + 1].kind != .symbol ? " " : ""
+            edits.append(Edit(range: place..<place, text: " AS " + alias + space))
         }
         return edits.sorted { $0.range.lowerBound < $1.range.lowerBound }
     }
@@ -102,7 +108,8 @@ struct ColumnExpansion {
         return (table, index + 1)
     }
 
-    private func insertedColumns() -> Edit? {
+    /// Returns the change that adds the names of the columns to an INSERT, if it has none.
+    func insertedColumns() -> Edit? {
         guard let (table, end) = self.target(),
             self.sql.first(from: 0, depth: 0, where: { self.sql.isWord($0, in: ["INSERT", "REPLACE"]) }) != nil
         else { return nil }
@@ -122,69 +129,52 @@ struct ColumnExpansion {
 
     // MARK: SELECT
 
-    private func selectedColumns(_ item: String, at star: Int, _ select: Int) throws(SQLError) -> [String]? {
-        let depth = self.sql.depths[star]
-        guard let from = self.sql.first(from: star, depth: depth, where: { self.sql.isWord($0, "FROM") }) else {
-            return nil
-        }
-        let end =
-            self.sql.first(from: from, depth: depth, where: { self.sql.isWord($0, in: Self.endsOfFrom) })
-            ?? self.sql.end(from: from, depth: depth)
-        let source = self.sql.file.text(self.sql.offset(from)..<self.sql.tokens[end - 1].range.upperBound)
-        let probe = self.commonTables(around: select) + "SELECT \(item) \(source)"
-        // Keep the `*` if the FROM clause of a subquery refers to the outer statement, because SQLite cannot prepare
-        // the subquery alone.
-        guard let statement = try? self.database.prepare(probe) else { return nil }
-        let names = (0..<statement.columnCount).map { statement.columnName($0) }
-        let isJoin = (from..<end).contains {
-            self.sql.depths[$0] == depth && (self.sql.isSymbol($0, ",") || self.sql.isWord($0, "JOIN"))
-        }
+    /// - Parameter aliases: The names to give to sources that have none, by their last token.
+    private func selectedColumns(
+        of table: String?, at star: Int, _ select: Int, _ aliases: inout [Int: String]
+    ) -> [String]? {
+        let (sql, depth) = (self.sql, self.sql.depths[star])
+        let from = sql.first(from: star, depth: depth) { sql.isWord($0, "FROM") && !sql.isWord($0 - 1, "DISTINCT") }
+        guard let from else { return nil }
+        let clause = FromClause(sql, at: from)
+        let star = StarColumns(
+            sql: sql, database: self.database, sources: clause.sources, commonTables: self.commonTables(around: select))
         // ORDER BY prefers the columns of `*` to other columns with the same name, as it does for names after AS.
-        let order = self.sql.first(from: end, depth: depth) { self.sql.isWord($0, "ORDER") }
-        let terms = order.map { $0..<self.sql.end(from: $0, depth: depth) } ?? 0..<0
-        let sorted = Set(
-            terms.filter { !self.sql.isSymbol($0 - 1, ".") }.compactMap { self.sql.name($0)?.lowercased() })
-        func alias(_ name: String) -> String {
-            let isShared = isJoin || (select..<from).contains { self.sql.name($0)?.lowercased() == name.lowercased() }
-            return isShared && sorted.contains(name.lowercased()) ? " AS " + Self.quoted(name) : ""
+        let order = sql.first(from: clause.end, depth: depth) { sql.isWord($0, "ORDER") }
+        let terms = order.map { $0..<sql.end(from: $0, depth: depth) } ?? 0..<0
+        let sorted = Set(terms.filter { !sql.isSymbol($0 - 1, ".") }.compactMap { sql.name($0)?.lowercased() })
+        let canRepeatNames = star.isJoin || (select..<from).count(where: self.isStar) > 1
+        return star.columns(of: table)?.map { column in
+            if let token = column.unnamedSource { aliases[token] = column.table }
+            let name = column.name.lowercased()
+            let isSorted =
+                sorted.contains(name)
+                && (canRepeatNames || (select..<from).contains { sql.name($0)?.lowercased() == name })
+            return (column.table.map { Self.quoted($0) + "." } ?? "") + Self.quoted(column.column)
+                + (isSorted || column.column != column.name ? " AS " + Self.quoted(column.name) : "")
         }
-        guard isJoin else { return names.map { Self.quoted($0) + alias($0) } }
-        let mergesColumns = (from..<end).contains { self.sql.isWord($0, in: ["USING", "NATURAL"]) }
-        let fullNames = try self.fullNames(probe)
-        return names.indices.map { index in
-            let qualifier = String(decoding: fullNames[index].utf8.dropLast(names[index].utf8.count + 1), as: UTF8.self)
-            // Omit the table if USING or NATURAL merges the column, because the column then belongs to neither table.
-            // Also omit it if the column comes from a subquery without a name.
-            let isMerged = mergesColumns && statement.declaredType(index) == nil
-            if qualifier.isEmpty || qualifier.hasPrefix("(") || isMerged { return Self.quoted(names[index]) }
-            return Self.quoted(qualifier) + "." + Self.quoted(names[index]) + alias(names[index])
-        }
-    }
-
-    /// Returns the names of the columns, qualified with the names or aliases of their tables.
-    private func fullNames(_ sql: String) throws(SQLError) -> [String] {
-        try self.database.run("PRAGMA short_column_names = 0")
-        try self.database.run("PRAGMA full_column_names = 1")
-        let statement = try? self.database.prepare(sql)
-        try self.database.run("PRAGMA full_column_names = 0")
-        try self.database.run("PRAGMA short_column_names = 1")
-        return statement.map { statement in (0..<statement.columnCount).map { statement.columnName($0) } } ?? []
     }
 
     /// Returns a WITH clause with all common table expressions that a SELECT can use.
     private func commonTables(around select: Int) -> String {
-        var lists: [String] = []
-        for depth in 0...self.sql.depths[select] {
-            // Find the first token at this depth in the parentheses that enclose the SELECT.
-            let start = ((0..<select).last { self.sql.depths[$0] < depth } ?? -1) + 1
-            guard self.sql.isWord(start, "WITH") else { continue }
-            let first = self.sql.isWord(start + 1, "RECURSIVE") ? start + 2 : start + 1
-            guard
-                let end = self.sql.first(from: first, depth: depth, where: { self.sql.isWord($0, in: Self.statements) })
-            else { continue }
-            lists.append(self.sql.file.text(self.sql.offset(first)..<self.sql.tokens[end - 1].range.upperBound))
+        let sql = self.sql
+        var tables: [(name: String?, text: String)] = []
+        for with in 0..<select where sql.isWord(with, "WITH") {
+            let depth = sql.depths[with]
+            guard sql.end(from: with, depth: depth) > select else { continue }
+            var start = sql.isWord(with + 1, "RECURSIVE") ? with + 2 : with + 1
+            // Each table ends with the parentheses after AS.
+            while let keyword = sql.first(from: start, depth: depth, where: { sql.isWord($0, "AS") }),
+                let close = sql.first(from: keyword, depth: depth, where: { sql.isSymbol($0, ")") })
+            {
+                let name = sql.name(start)?.lowercased()
+                tables.removeAll { $0.name == name }
+                tables.append((name, sql.text(start..<close + 1)))
+                guard sql.isSymbol(close + 1, ",") else { break }
+                start = close + 2
+            }
         }
-        return lists.isEmpty ? "" : "WITH RECURSIVE " + lists.joined(separator: ", ") + " "
+        return tables.isEmpty ? "" : "WITH RECURSIVE " + tables.map(\.text).joined(separator: ", ") + " "
     }
 
     /// Returns a name as SQL, with quotes if it needs them.

@@ -9,10 +9,10 @@ struct ColumnTypes {
     /// - Parameter groups: The name of the property that contains a column, by index, for the columns of `sqlc.embed`.
     init(
         _ query: Query, _ statement: Statement, _ types: [StatementAnalysis.Column], groups: [Int: String],
-        _ diagnostics: inout Diagnostics
+        _ defaults: Defaults, _ diagnostics: inout Diagnostics
     ) throws(Mistake) {
         var unused = query.columnTypes
-        let sqlNames = types.indices.map(statement.columnName)
+        let sqlNames = types.indices.map(statement.columnName).map { defaults == .first ? $0 : Self.withoutType($0) }
         let names = sqlNames.enumerated().map { SwiftName.variable($1) ?? "column\($0 + 1)" }
         for (index, column) in types.enumerated() {
             var (sqlName, name, canBeNull) = (sqlNames[index], names[index], column.canBeNull)
@@ -46,5 +46,16 @@ struct ColumnTypes {
             let hint = Suggestion.hint(for: annotation.name, in: self.list.map(\.name))
             throw Mistake(annotation.offset, "the result has no column \(annotation.name)\(hint)")
         }
+    }
+
+    /// Removes the Rust type from an alias for sqlx, such as `amount!: i64`. SQLite's own `id:1` stays.
+    private static func withoutType(_ alias: String) -> String {
+        guard let colon = alias.firstIndex(of: ":"),
+            let first = alias[colon...].dropFirst().first(where: { $0 != " " }),
+            !first.isNumber
+        else { return alias }
+        let name = String(alias[..<colon])
+        let hasMark = name.hasSuffix("!") || name.hasSuffix("?")
+        return SwiftName.isName(hasMark ? String(name.dropLast()) : name) ? name : alias
     }
 }

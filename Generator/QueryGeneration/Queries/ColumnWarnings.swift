@@ -7,6 +7,8 @@ final class ColumnWarnings {
         var type: SwiftType
         var isAnnotated: Bool
         var offset: Int
+        /// Whether this is a parameter that is optional only because the column accepts NULL.
+        var storesNull = false
     }
 
     private let schema: Schema
@@ -14,6 +16,7 @@ final class ColumnWarnings {
     /// A database for evaluating defaults. In the other one, the date functions are only declared.
     private let scratch = Database()
     private var checked: [Int: Set<SwiftType>] = [:]
+    private var reportedKeys: Set<Int> = []
 
     init(_ schema: Schema, _ database: Database) {
         self.schema = schema
@@ -22,6 +25,12 @@ final class ColumnWarnings {
 
     func check(_ use: Use, in file: SourceFile, _ diagnostics: inout Diagnostics) {
         let column = self.schema.columns[use.column]
+        if use.storesNull, column.keyPosition > 0, self.reportedKeys.insert(use.column).inserted {
+            diagnostics.warning(
+                file, use.offset,
+                "\(column.table).\(column.name) is in the primary key but accepts NULL, so nil stores a row without a "
+                    + "key; declare it NOT NULL, or annotate the parameter as \(use.type.name)!")
+        }
         let isGuess = !use.isAnnotated && !column.isConfigured
         guard isGuess || use.type != .string, self.checked[use.column, default: []].insert(use.type).inserted,
             let problem = (isGuess ? self.unindexed(column) : nil) ?? self.conversion(column, use.type)
@@ -39,7 +48,8 @@ final class ColumnWarnings {
             let sql = self.database.definitions(of: column.table).first,
             sql.tokens.indices.contains(where: {
                 sql.name($0)?.lowercased() == column.name.lowercased()
-                    && (sql.isWord($0 + 1, "UNINDEXED") || sql.isWord($0 - 2, "NOTINDEXED"))
+                    && (sql.isWord($0 + 1, "UNINDEXED") || sql.isWord($0 - 2, "NOTINDEXED")
+                        || sql.isSymbol($0 - 1, "+"))
             })
         else { return nil }
         return "is not indexed and can contain any type, but is treated as text; " + self.setting(column, "TYPE")

@@ -9,14 +9,16 @@ struct ParameterNames {
 
     private let sql: SQLText
     private let schema: Schema
+    private let defaults: Defaults
 
     /// - Parameters:
     ///   - columns: The column of each parameter according to the bytecode.
     ///   - releasedColumns: The same, as the first release determined it.
     init(
-        _ sql: SQLText, _ numbers: ParameterNumbers, columns: [Int?], releasedColumns: [Int?], _ schema: Schema
+        _ sql: SQLText, _ numbers: ParameterNumbers, columns: [Int?], releasedColumns: [Int?], _ schema: Schema,
+        _ defaults: Defaults
     ) throws(Mistake) {
-        (self.sql, self.schema, self.released, self.current) = (sql, schema, [], [])
+        (self.sql, self.schema, self.defaults, self.released, self.current) = (sql, schema, defaults, [], [])
         var names = numbers.names.map { $0.flatMap(SwiftName.variable) }
         for (index, name) in names.enumerated() {
             guard let name, names[..<index].contains(name) else { continue }
@@ -73,10 +75,21 @@ struct ParameterNames {
             if let name = self.insertedColumn(at: expression) { return name }
             guard let open else { return function }
             let isCall = self.isOperand(open - 1)
+            if self.defaults != .first, let name = self.dateArgument(expression, open) { return name }
             if isCall, function == nil { function = self.sql.name(open - 1) }
             let close = self.sql.end(from: open + 1, depth: depth)
             range = (isCall || isCast ? open - 1 : open)..<min(close + 1, self.sql.count)
         }
+    }
+
+    /// Names an argument of a date function that is not the date: a format, or a modifier such as `'-1 day'`.
+    private func dateArgument(_ expression: Range<Int>, _ open: Int) -> String? {
+        let position = (open..<expression.lowerBound).count {
+            self.sql.depths[$0] == self.sql.depths[open] + 1 && self.sql.isSymbol($0, ",")
+        }
+        if self.sql.isWord(open - 1, "STRFTIME") { return position == 0 ? "format" : position > 1 ? "modifier" : nil }
+        let isDate = self.sql.isWord(open - 1, in: ["DATE", "TIME", "DATETIME", "JULIANDAY", "UNIXEPOCH"])
+        return isDate && position > 0 ? "modifier" : nil
     }
 
     /// Extends a range of tokens to the operands and operators around it.

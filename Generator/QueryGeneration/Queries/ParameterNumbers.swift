@@ -11,8 +11,8 @@ struct ParameterNumbers {
 
     init(_ query: Query) throws(Mistake) {
         let sql = query.sql
-        let parameters = sql.tokens.indices.filter(sql.isParameter)
-        let texts = parameters.map(sql.text)
+        let parameters = sql.parameters
+        let texts = parameters.map { sql.text($0) }
         let explicit = Set(texts.compactMap { $0.hasPrefix("?") ? Int($0.dropFirst()) : nil })
         let plain = Self.numbers(texts)
         var numbers = plain
@@ -33,6 +33,12 @@ struct ParameterNumbers {
             throw Mistake(sql.offset(0), "the parameter ?\(index + 1) is missing; number parameters from 1")
         }
     }
+
+    /// The index of the bound value for each parameter in the text, in order.
+    var values: [Int] { self.indexes.sorted { $0.key < $1.key }.map(\.value) }
+
+    /// Returns the number that SQLite gives each parameter in a text, in order.
+    static func ofSQLite(_ sql: SQLText) -> [Int] { self.numbers(sql.parameters.map { sql.text($0) }) }
 
     /// Numbers parameters as SQLite does, unless there are reserved numbers. Then, each new parameter gets the lowest
     /// number that is free.

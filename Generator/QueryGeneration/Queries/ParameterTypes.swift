@@ -19,17 +19,19 @@ struct ParameterTypes {
     private let query: Query
     private var sql: SQLText { self.query.sql }
 
+    /// - Parameters:
+    ///   - inferred: How the statement uses each parameter.
+    ///   - before: The same, as the first release determined it.
     init(
-        _ query: Query, _ numbers: ParameterNumbers, _ analysis: StatementAnalysis, _ schema: Schema,
-        allowsNewOptionals: Bool = true
+        _ query: Query, _ numbers: ParameterNumbers, _ inferred: [StatementAnalysis.Parameter],
+        released before: [StatementAnalysis.Parameter], _ schema: Schema, _ defaults: Defaults, allowsNewOptionals: Bool
     ) throws(Mistake) {
         self.query = query
         self.numbers = numbers
         try self.findValuesGroup()
-        let inferred = analysis.parameters(count: numbers.tokens.count)
-        let before = analysis.released?.parameters(count: inferred.count) ?? inferred
         let names = try ParameterNames(
-            query.sql, numbers, columns: inferred.map(\.column), releasedColumns: before.map(\.column), schema)
+            query.sql, numbers, columns: inferred.map(\.column), releasedColumns: before.map(\.column), schema,
+            defaults)
         let positions = numbers.positions
         var unused = query.parameterTypes
         self.released = numbers.isRenumbered ? nil : []
@@ -59,7 +61,8 @@ struct ParameterTypes {
             if let column = use.column {
                 self.uses.append(
                     .init(
-                        column: column, type: type, isAnnotated: annotation != nil, offset: self.sql.offset(tokens[0])))
+                        column: column, type: type, isAnnotated: annotation != nil, offset: self.sql.offset(tokens[0]),
+                        storesNull: isOptional && use.isNullable && annotation?.type.isOptional == nil))
             }
             if annotation == nil ? !before[index].conflict.isEmpty : annotation?.name == name && name != oldName {
                 self.released = nil

@@ -2,9 +2,11 @@
 struct QueryAnalyzer {
     let database: Database
     let schema: Schema
+    private let defaults: Defaults
     private let warnings: ColumnWarnings
 
-    init(database: Database, schema: Schema) {
+    init(database: Database, schema: Schema, _ defaults: Defaults) {
+        self.defaults = defaults
         self.database = database
         self.schema = schema
         self.warnings = ColumnWarnings(schema, database)
@@ -21,56 +23,86 @@ struct QueryAnalyzer {
         try self.checkCommand(query, original, &diagnostics)
         let numbers = try ParameterNumbers(query)
         let expansion = ColumnExpansion(sql: query.sql, schema: self.schema, database: self.database)
-        let edits = try self.located(query) { () throws(SQLError) in try expansion.edits() }
+        let edits = try expansion.edits()
         let expanded = SQLRewriter(query, numbers, edits: edits)
         let text = expanded.plainText
+        let disagreement = Mistake(
+            edits.first?.range.lowerBound ?? query.sql.offset(0),
+            "cannot show that the generated SQL means the same as this statement; list the columns by name, and name "
+                + "each column of a subquery with AS")
         guard let statement = try? self.database.prepare(text), statement.columnCount == original.columnCount else {
-            throw Mistake(query.sql.offset(0), "the columns of * cannot be determined here; list them by name")
+            throw disagreement
         }
-        let analysis = try self.located(query) { () throws(SQLError) in
-            try StatementAnalysis(text, in: self.database, self.schema)
-        }
-        var parameters = try ParameterTypes(query, numbers, analysis, self.schema)
-        var types = analysis.columns(parameters: parameters.fields, of: statement)
-        let hasReleasedSyntax = query.hasReleasedHeader && query.macros.isEmpty
-        // A parameter that accepts NULL can make a result optional. No overload could keep the released type of the
-        // row, so the parameter stays as it was.
-        if parameters.hasNewOptionals, hasReleasedSyntax, analysis.released == nil, query.command.returnsRows {
-            let required = try ParameterTypes(query, numbers, analysis, self.schema, allowsNewOptionals: false)
-            let before = analysis.columns(parameters: required.fields, of: statement)
-            if before != types { (parameters, types) = (required, before) }
-        }
-        let lists = EmptyLists(sql: SQLText(text), parameters: parameters)
-        for index in lists.nullableColumns(self.database, self.schema) where index < types.count {
-            types[index].canBeNull = true
-        }
-        let items = ResultItems(lists.sql)
-        for (index, isCondition) in items.areConditions.enumerated() where isCondition && index < types.count {
-            if types[index].type.classes == .integer { types[index].type = .bool }
-        }
+        let (parameters, types) = try self.types(of: query, numbers, BoundSQL(text, values: numbers.values), statement)
         let groups = expansion.groups(edits, query.macros)
         let columns = try ColumnTypes(
-            query, statement, query.command.returnsRows ? types : [], groups: groups, &diagnostics)
+            query, statement, query.command.returnsRows ? types : [], groups: groups, self.defaults, &diagnostics)
         for use in parameters.uses + columns.uses { self.warnings.check(use, in: query.sql.file, &diagnostics) }
         var id: InsertedID?
         if query.command == .lastid, let table = expansion.target()?.table {
             id = try InsertedID(query, table, self.schema, self.database, &diagnostics)
         }
+        let pieces = expanded.pieces(parameters, suffix: id?.returning ?? "")
+        let check = RewriteCheck(query: query, numbers: numbers, expansion: expansion)
+        guard check.agrees(with: pieces, suffix: id?.returning ?? "") else { throw disagreement }
         if !query.allowsScan { try self.checkPlan(query, text, &diagnostics) }
         let isStruct = columns.list.count > 1 || columns.list.first?.group != nil
         let isReleased =
-            hasReleasedSyntax && !columns.hasDuplicates && columns.list.count == types.count
+            self.keepsReleasedForm(of: query) && !columns.hasDuplicates && columns.list.count == types.count
         var function = QueryFunction(
             name: query.name, command: query.command, documentation: query.documentation, parameters: parameters.list,
             releasedParameters: isReleased ? parameters.released : nil, columns: columns.list,
             rowType: query.rowType?.text ?? (isStruct ? SwiftName.type(query.name) + "Row" : nil),
-            pieces: expanded.pieces(parameters, suffix: id?.returning ?? ""), isReadOnly: statement.isReadOnly)
+            pieces: pieces, isReadOnly: statement.isReadOnly)
         if let id, id.returning != nil {
             let type = id.type ?? SwiftType(name: "Int", classes: .integer)
             function.columns = [QueryFunction.Column(name: "id", type: ValueType(type, isOptional: false))]
             if id.type != nil { function.command = .one }
         }
         return function
+    }
+
+    /// Returns `true` if a program can depend on the function that the first release generated.
+    private func keepsReleasedForm(of query: Query) -> Bool {
+        self.defaults == .first && query.hasReleasedHeader && query.macros.isEmpty
+    }
+
+    /// Infers the types of the parameters and of the result from the statement with its columns expanded.
+    private func types(
+        of query: Query, _ numbers: ParameterNumbers, _ expanded: BoundSQL, _ statement: Statement
+    ) throws(Mistake) -> (ParameterTypes, [StatementAnalysis.Column]) {
+        let text = expanded.sql.file.text(expanded.sql.range)
+        let sorted = try self.located(query) { () throws(SQLError) in
+            try StatementAnalysis(text, in: self.database, self.schema, self.defaults)
+        }
+        let unsorted = self.defaults == .first ? nil : UnsortedStatement(expanded, self.database, self.schema)
+        let analysis = unsorted?.analysis ?? sorted
+        var uses = sorted.parameters(count: numbers.tokens.count)
+        uses = unsorted?.parameters(sorted: uses) ?? uses
+        let released = sorted.released?.parameters(count: uses.count)
+        func parameters(allowsNewOptionals: Bool) throws(Mistake) -> ParameterTypes {
+            try ParameterTypes(
+                query, numbers, uses, released: released ?? uses, self.schema, self.defaults,
+                allowsNewOptionals: allowsNewOptionals)
+        }
+        var inferred = try parameters(allowsNewOptionals: true)
+        var types = analysis.columns(parameters: inferred.fields, of: statement)
+        // A parameter that accepts NULL can make a result optional. No overload could keep the released type of the
+        // row, so the parameter stays as it was.
+        if inferred.hasNewOptionals, self.keepsReleasedForm(of: query), released == nil, query.command.returnsRows {
+            let required = try parameters(allowsNewOptionals: false)
+            let before = analysis.columns(parameters: required.fields, of: statement)
+            if before != types { (inferred, types) = (required, before) }
+        }
+        let lists = EmptyLists(sql: expanded, omitted: unsorted?.omitted ?? [], parameters: inferred)
+        for index in lists.nullableColumns(self.database, self.schema, self.defaults) where index < types.count {
+            types[index].canBeNull = true
+        }
+        let conditions = ResultItems(expanded.sql).areConditions
+        for (index, isCondition) in conditions.enumerated() where isCondition && index < types.count {
+            if types[index].type.classes == .integer { types[index].type = .bool }
+        }
+        return (inferred, types)
     }
 
     // MARK: Mistakes

@@ -60,6 +60,7 @@ struct QueryFileParser {
     /// Returns the statements, and reports mistakes. The result does not contain statements with mistakes.
     mutating func parse(_ diagnostics: inout Diagnostics) -> [Query] {
         var queries: [Query] = []
+        self.file.checkInvisibleCharacters(in: self.tokens, &diagnostics)
         while self.position < self.tokens.count {
             do throws(Mistake) {
                 if let query = try self.nextQuery() { queries.append(query) }

@@ -29,12 +29,8 @@ struct QuotedNames {
 
     /// Returns `true` if the statement is still valid with some tokens in backticks, which never enclose a string.
     private func areNames(_ tokens: [Int]) -> Bool {
-        var (text, end) = ("", self.sql.range.lowerBound)
-        for token in tokens {
-            text += self.sql.file.text(end..<self.sql.offset(token)) + (self.sql.name(token) ?? "").enclosed(in: "`")
-            end = self.sql.tokens[token].range.upperBound
-        }
-        return (try? self.database.prepare(text + self.sql.file.text(end..<self.sql.range.upperBound))) != nil
+        let text = self.sql.text { tokens.contains($0) ? (self.sql.name($0) ?? "").enclosed(in: "`") : nil }
+        return (try? self.database.prepare(text)) != nil
     }
 
     private func isValue(_ token: Int, _ name: String) -> Bool {

@@ -23,13 +23,17 @@ struct SQLCMacros {
         let sql = SQLText(file, tokens)
         var bytes = file.bytes
         for index in sql.tokens.indices where Self.isMacro(at: index, sql) {
-            guard let kind = Kind(rawValue: sql.text(index + 2).lowercased()), sql.isSymbol(index + 5, ")"),
-                let name = sql.name(index + 4), !name.isEmpty
+            // The name can have further parentheses around it.
+            let count = (index + 3..<sql.count).prefix { sql.isSymbol($0, "(") }.count
+            let argument = index + 3 + count
+            guard let kind = Kind(rawValue: sql.text(index + 2).lowercased()),
+                (1...count).allSatisfy({ sql.isSymbol(argument + $0, ")") }), let name = sql.name(argument),
+                !name.isEmpty
             else { continue }
-            let range = sql.offset(index)..<sql.tokens[index + 5].range.upperBound
+            let range = sql.offset(index)..<sql.tokens[argument + count].range.upperBound
             let text =
                 kind == .embed
-                ? Array(bytes[sql.tokens[index + 4].range]) + ".*".utf8
+                ? Array(bytes[sql.tokens[argument].range]) + ".*".utf8
                 : ":".utf8 + name.utf8.map { Token.isName($0) ? $0 : UInt8(ascii: "_") }
             let rest = bytes[range].filter { $0 == UInt8(ascii: "\n") }.prefix(range.count - text.count)
             let spaces = repeatElement(UInt8(ascii: " "), count: range.count - text.count - rest.count)

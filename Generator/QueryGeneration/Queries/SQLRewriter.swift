@@ -42,7 +42,7 @@ struct SQLRewriter {
             }
             end = token.range.upperBound
         }
-        self.parts = parts
+        self.parts = parts + edits.map { Part(space: "", text: $0.text) }
     }
 
     var plainText: String { self.parts.reduce(into: "") { $0 += $1.space + $1.text } }
@@ -115,7 +115,8 @@ struct SQLRewriter {
                 continue
             }
             let tokens = parameters.numbers.tokens[parameter]
-            let name = parameters.numbers.isRenumbered ? nil : tokens.map(self.sql.text).first { !$0.hasPrefix("?") }
+            let name =
+                parameters.numbers.isRenumbered ? nil : tokens.map { self.sql.text($0) }.first { !$0.hasPrefix("?") }
             text += name ?? (tokens.count == 1 ? "?" : ":_\(parameter + 1)")
             if token == tokens[0] { bound.append(parameter) }
         }

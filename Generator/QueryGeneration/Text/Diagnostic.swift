@@ -19,7 +19,11 @@ struct Diagnostics {
     var hasErrors: Bool { self.list.contains { $0.severity == .error } }
 
     mutating func error(_ file: SourceFile, _ offset: Int, _ message: String) {
-        self.add(.error, file, offset, message)
+        let offset = min(offset, file.bytes.count)
+        let start = file.bytes[..<offset].lastIndex(of: UInt8(ascii: "\n")) ?? 0
+        let end = file.bytes[offset...].firstIndex(of: UInt8(ascii: "\n")) ?? file.bytes.count
+        let hint = file.invisibleCharacter(in: start..<end).map { "; this line has the invisible character \($0.name)" }
+        self.add(.error, file, offset, message + (hint ?? ""))
     }
 
     mutating func warning(_ file: SourceFile, _ offset: Int, _ message: String) {

@@ -38,6 +38,23 @@ struct SQLText {
 
     func text(_ index: Int) -> String { self.file.text(self.tokens[index].range) }
 
+    /// Returns the text from the first to the last of some tokens.
+    func text(_ tokens: Range<Int>) -> String {
+        guard let last = tokens.last else { return "" }
+        return self.file.text(self.offset(tokens.lowerBound)..<self.tokens[last].range.upperBound)
+    }
+
+    /// Returns the text with other texts in place of some tokens.
+    func text(replacing replacement: (Int) -> String?) -> String {
+        var (text, end) = ("", self.range.lowerBound)
+        for (index, token) in self.tokens.enumerated() {
+            guard let new = replacement(index) else { continue }
+            text += self.file.text(end..<token.range.lowerBound) + new
+            end = token.range.upperBound
+        }
+        return text + self.file.text(end..<self.range.upperBound)
+    }
+
     /// Returns `true` if a token is this keyword or name, ignoring case.
     func isWord(_ index: Int, _ word: StaticString) -> Bool {
         guard index >= 0, index < self.count else { return false }
@@ -61,6 +78,9 @@ struct SQLText {
     func isParameter(_ index: Int) -> Bool {
         index >= 0 && index < self.count && self.tokens[index].kind == .parameter
     }
+
+    /// The indexes of the tokens that are parameters.
+    var parameters: [Int] { self.tokens.indices.filter(self.isParameter) }
 
     /// Returns the name that a token stands for, without quotes, or `nil` if it is not a name.
     func name(_ index: Int) -> String? {

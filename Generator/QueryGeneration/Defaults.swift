@@ -1,0 +1,8 @@
+/// The rules for types and labels that the line `defaults:` in `queries.conf` selects.
+///
+/// A released case never changes, because programs compile against its results. Better rules need a new case.
+enum Defaults: String, CaseIterable {
+    /// The rules of a folder without the line.
+    case first = "1"
+    case second = "2"
+}

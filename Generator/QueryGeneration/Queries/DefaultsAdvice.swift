@@ -1,0 +1,26 @@
+/// Suggests the line `defaults: 2` at the first statement whose function it would improve.
+struct DefaultsAdvice {
+    /// An analyzer with these defaults, or `nil` if no advice is due.
+    private var analyzer: QueryAnalyzer?
+
+    init(_ settings: Configuration, _ database: Database, _ schema: Schema) {
+        if settings.defaults == nil { self.analyzer = QueryAnalyzer(database: database, schema: schema, .second) }
+    }
+
+    mutating func check(_ function: QueryFunction, of query: Query, _ diagnostics: inout Diagnostics) {
+        var ignored = Diagnostics()
+        guard let better = try? self.analyzer?.function(for: query, &ignored),
+            let (old, new) = zip(Self.declarations(function), Self.declarations(better)).first(where: { $0 != $1 })
+        else { return }
+        self.analyzer = nil
+        diagnostics.warning(
+            query.sql.file, query.nameOffset,
+            "add \"defaults: 2\" to queries.conf for better types, such as \"\(new)\" instead of \"\(old)\" here; "
+                + "\"defaults: 1\" keeps the types without this warning")
+    }
+
+    private static func declarations(_ function: QueryFunction) -> [String] {
+        function.parameters.map { "\($0.name): \($0.type.spelled)" }
+            + function.columns.map { "\($0.name): \($0.type.spelled)" }
+    }
+}

@@ -1,0 +1,22 @@
+import Foundation
+import Testing
+
+@Suite(.timeLimit(.minutes(5)))
+struct QueriesTests {
+    @Test(arguments: [("generate", "SELECT missing;", "no such column"), ("check", "SELECT 1;", "is stale")])
+    func errorsGoToTheStandardError(_ command: String, _ sql: String, _ error: String) async throws {
+        let folder = FileManager.default.temporaryDirectory.appending(path: "dqlite-queries-\(UUID())")
+        defer { try? FileManager.default.removeItem(at: folder) }
+        let files = ["Migrations/1_a.sql": "CREATE TABLE a (id);", "Queries/A.sql": "-- name: run :one\n" + sql]
+        for (path, text) in files {
+            let file = folder.appending(path: path)
+            try FileManager.default.createDirectory(
+                at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
+            try Data(text.utf8).write(to: file)
+        }
+        let ended = try await Node(folder: folder.path, address: "").run([
+            Node.program, "queries", command, folder.path,
+        ])
+        #expect(ended.status == 1 && ended.output == "" && ended.errors.contains(error))
+    }
+}

@@ -1,0 +1,94 @@
+import Testing
+
+@testable import QueryGeneration
+
+/// The line `defaults: 2` selects better types and labels. Without it, functions stay as they were released.
+@Suite struct DefaultsTests {
+    /// The second value of each case is the result of release 0.3.0.
+    @Test(arguments: [
+        (
+            "SELECT id, title FROM book WHERE id IN (:ids) ORDER BY title", "(ids: Int) id: Int?, title: String?",
+            "(ids: Int) id: Int, title: String"
+        ),
+        (
+            "SELECT author, count(*) AS n FROM book GROUP BY author ORDER BY n DESC LIMIT 5",
+            "() author: Int?, n: Int?", "() author: Int, n: Int"
+        ),
+        ("SELECT id FROM box WHERE x0 <= :x", "(x: String) id: Int?", "(x: Double) id: Int?"),
+        ("SELECT x1 FROM box WHERE id = :id", "(id: String) x1: Double?", "(id: Int) x1: Double?"),
+        (
+            "SELECT docid FROM note WHERE text MATCH :text AND docid > :after",
+            "(text: String, after: String) docid: String", "(text: String, after: Int) docid: Int"
+        ),
+        (#"SELECT sum(amount) AS "amount!: i64" FROM stock"#, "() amountI64: Int?", "() amount: Int"),
+        (#"SELECT id AS "id?: Option<i64>" FROM stock"#, "() idOptionI64: Int", "() id: Int?"),
+        (
+            "SELECT r FROM t WHERE last_seen < datetime('now', ?)", "(lastSeen: String) r: String",
+            "(modifier: String) r: String"
+        ),
+        (
+            "SELECT r FROM t WHERE k < strftime(?, ?, ?)", "(k: String, k2: String, k3: String) r: String",
+            "(format: String, k: String, modifier: String) r: String"
+        ),
+    ])
+    func onlyTheLineChangesAFunction(_ sql: String, released: String, better: String) throws {
+        let sample = try SampleSchema()
+        #expect(try sample.signature(sql, .first) == released)
+        #expect(try sample.signature(sql, .second) == better)
+    }
+
+    /// The clauses are in brackets.
+    @Test(arguments: [
+        ("SELECT title FROM book LEFT JOIN stock USING (id) [ORDER BY coalesce(amount, 0)] LIMIT 5", "title: String"),
+        (
+            "SELECT x FROM s JOIN (SELECT k FROM t WHERE r = 'r' [ORDER BY id] LIMIT 1) u ON s.k = u.k [ORDER BY n]",
+            "x: Double"
+        ),
+        ("SELECT k FROM t WHERE k > 'a' UNION SELECT title FROM book [ORDER BY 1]", "k: String"),
+        ("SELECT DISTINCT title FROM book WHERE id IN (1, 2, 4) [ORDER BY author DESC]", "title: String"),
+        ("SELECT b.title FROM stock RIGHT JOIN first_book b USING (id) [ORDER BY amount]", "title: String"),
+    ])
+    func sortingKeepsTheTypes(_ sql: String, _ column: String) throws {
+        let sample = try SampleSchema()
+        #expect(try sample.signature(sql.replacing(/[\[\]]/, with: "")) == "() " + column)
+        #expect(try sample.signature(sql.replacing(/\[.*?\]/, with: "")) == "() " + column)
+    }
+
+    /// A released type stays only if it can decode the values.
+    @Test(arguments: Defaults.allCases)
+    func wrongTypesAreCorrectedWithoutTheLine(_ defaults: Defaults) throws {
+        let sample = try SampleSchema()
+        let sorted = "SELECT coalesce(title, 0) AS x FROM stock RIGHT JOIN first_book ON amount = author"
+        #expect(["() x: String", "() x: DqliteValue"].contains(try sample.signature(sorted, defaults)))
+        let strict = "UPDATE computed SET id = 1, label = 'a' RETURNING id"
+        #expect(try sample.signature(strict, defaults) == "() id: Int")
+        let converted = "INSERT INTO computed (id, label) VALUES (1, 2) RETURNING label"
+        #expect(try sample.signature(converted, defaults) == "() label: String")
+        let selfJoin = """
+            SELECT a, b FROM (SELECT x.parent AS a, y.parent AS b FROM node x, node y LIMIT 9)
+            RIGHT JOIN stock ON 1 WHERE a > 0
+            """
+        #expect(try sample.signature(selfJoin, defaults) == "() a: Int, b: Int?")
+    }
+
+    @Test func generatorSuggestsTheLineOnce() {
+        let sql = "SELECT id FROM box WHERE x0 <= :x"
+        let both = "\(sql);\n-- name: other :many\n-- scan: ok\n\(sql)"
+        let (code, messages) = SampleSchema.generate(both, settings: "")
+        #expect(messages.count == 1 && messages.allSatisfy { $0.contains("warning: add \"defaults: 2\"") })
+        let first = SampleSchema.generate(both, settings: "defaults: 1")
+        #expect(first.messages == [] && first.code == code && code.contains("x: String"))
+        let second = SampleSchema.generate(both, settings: "defaults: 2")
+        #expect(second.messages == [] && second.code.contains("x: Double"))
+        #expect(SampleSchema.generate("SELECT title FROM book", settings: "").messages == [])
+        #expect(SampleSchema.generate(sql, settings: "defaults: 3").messages.joined().contains("expected 1 or 2"))
+    }
+
+    @Test func lineRemovesDeprecatedFormsAndAddsConformances() {
+        let (sql, setting) = ("SELECT id, title FROM book LIMIT ?", "column: book.title Title\n")
+        let released = SampleSchema.generate(sql, settings: setting).code
+        let better = SampleSchema.generate(sql, settings: setting + "defaults: 2").code
+        #expect(released.contains("deprecated") && !released.contains("Hashable"))
+        #expect(!better.contains("deprecated") && better.contains("Hashable"))
+    }
+}
