@@ -107,6 +107,18 @@ struct GeneratedTypeTests {
         }
     }
 
+    @Test func decimalsCompareAndSortAsNumbers() async throws {
+        try await self.withDatabase { database in
+            let (low, high) = (Decimal(999) / 100, Decimal(1999) / 100)
+            for (spent, cents) in [(40, high), (30, low), (100, 1)] {
+                try await database.addBudget(spent: spent, cents: cents)
+            }
+            #expect(try await database.budgetsWithin(limit: 50).collect() == [low, high])
+            #expect(try await database.budgetsWithin(limit: Decimal(499) / 10).collect() == [low])
+            #expect(try await database.value("SELECT sum(cents) FROM budget", as: Int.self) == 3098)
+        }
+    }
+
     @Test func ownConformanceIsUsed() throws {
         let (first, second) = (try #require(DqliteDay("2026-11-22")), try #require(DqliteDay("2026-11-23")))
         #expect(PaymentsRow(day: first, amount: 1) == PaymentsRow(day: second, amount: 1))

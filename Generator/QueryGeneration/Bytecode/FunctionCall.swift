@@ -181,10 +181,11 @@ extension Interpreter {
             result = arguments.dropFirst().reduce(arguments[0]) { $0.joined(with: $1, in: self.schema) }
             result = Value(classes: result.classes.notNull, origin: result.origin)
         }
-        // The result type of these functions depends on the first argument.
+        // More is known about the results of these functions.
         switch call.name {
         case "abs", "ceil", "ceiling", "floor", "trunc":
             if let argument = arguments.first { result.classes = Self.arithmetic(argument.classes, argument.classes) }
+        case "date", "time", "datetime", "current_date", "current_time", "current_timestamp": result.isDateText = true
         case "substr", "substring":
             if let argument = arguments.first, !argument.classes.intersects(.blob) { result.classes = .text }
         default: break

@@ -315,6 +315,11 @@ extension Interpreter {
                 use.checksUniqueness = instruction.opcode == .noConflict
                 if field.parameters.isEmpty { self.use(state, register, at: position << 8 | index, use) }
                 let key = self.read(register, state)
+                if instruction.opcode != .noConflict, !self.relations[relation].isOpen {
+                    let stored = Value(
+                        classes: field.classes, origin: field.origin, parameter: self.parameter(of: field))
+                    self.record([stored, key], at: position << 8 | index & 0xff, isEquality: true)
+                }
                 guard key.parameter == 0 else { continue }
                 for parameter in field.parameters {
                     self.uses[parameter, default: [:]][position << 8 | index] = Use(key)

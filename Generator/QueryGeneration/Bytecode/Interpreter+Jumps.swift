@@ -115,6 +115,7 @@ extension Interpreter {
     private func runComparison(_ instruction: Instruction, _ position: Int, _ state: inout MachineState) -> Int? {
         let (first, target, second) = (instruction.p1, instruction.p2, instruction.p3)
         let (a, b) = (self.read(first, state), self.read(second, state))
+        self.recordComparison(instruction, position, state)
         // P5 contains two flags. With the first, NULL is compared like any other value, as in IS and IS NOT. With the
         // second, every comparison with NULL jumps.
         let (comparesNull, jumpsIfNull) = (instruction.p5 & 0x80 != 0, instruction.p5 & 0x10 != 0)

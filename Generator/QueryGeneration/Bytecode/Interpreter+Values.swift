@@ -119,7 +119,10 @@ extension Interpreter {
 
     private func convert(_ register: Int, to affinity: Unicode.Scalar, _ state: inout MachineState) {
         guard register < state.registers.count else { return }
-        let classes = state.registers[register].classes
+        state.registers[register].classes = Self.converted(state.registers[register].classes, to: affinity)
+    }
+
+    static func converted(_ classes: StorageClasses, to affinity: Unicode.Scalar) -> StorageClasses {
         var result = classes
         switch affinity {
         case "B" where classes.intersects(.number): result = classes - .number | .text
@@ -132,7 +135,7 @@ extension Interpreter {
             if classes.intersects(.integer) { result = result - .integer | .real }
         default: break
         }
-        state.registers[register].classes = result
+        return result
     }
 
     private func runCast(_ instruction: Instruction, _ position: Int, _ state: inout MachineState) {

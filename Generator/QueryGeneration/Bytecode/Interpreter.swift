@@ -70,6 +70,8 @@ final class Interpreter {
     var columns: [Relation.Field] = []
     /// The uses of each parameter, by instruction.
     var uses: [Int: [Int: Use]] = [:]
+    /// The comparisons, by instruction and field.
+    var comparisons: [Int: Comparison] = [:]
 
     init(_ program: [Instruction], _ schema: Schema, _ defaults: Defaults, parameters: [Relation.Field]) {
         self.defaults = defaults

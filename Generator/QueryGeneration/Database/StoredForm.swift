@@ -1,4 +1,4 @@
-/// How a column stores a `Date`, a `UUID`, or a `Codable` value. The raw value is the name in settings and annotations.
+/// How a column stores a `Date`, a `UUID`, a `Decimal`, or a `Codable` value. The raw value is its name in settings.
 enum StoredForm: String, CaseIterable, Sendable {
     /// The form that `Date` and `UUID` have without a setting.
     case standard
@@ -9,6 +9,7 @@ enum StoredForm: String, CaseIterable, Sendable {
     case unixReal = "unix-real"
     case julianDay = "julian-day"
     case blob, uppercase
+    case cents
     case json
 
     /// Returns `true` if values of a Swift type can have this form.
@@ -17,13 +18,14 @@ enum StoredForm: String, CaseIterable, Sendable {
         case .json: true
         case .standard: type == "Date" || type == "UUID"
         case .blob, .uppercase: type == "UUID"
+        case .cents: type == "Decimal"
         default: type == "Date"
         }
     }
 
     var classes: StorageClasses {
         switch self {
-        case .unixSeconds, .unixMilliseconds: .integer
+        case .unixSeconds, .unixMilliseconds, .cents: .integer
         case .unixReal, .julianDay: .number
         case .blob: .blob
         default: .text
@@ -48,6 +50,7 @@ enum StoredForm: String, CaseIterable, Sendable {
         case .julianDay: form = "JulianDay"
         case .blob: form = "UUIDBlob"
         case .uppercase: form = "UUIDUppercase"
+        case .cents: form = "Cents"
         }
         return "DqliteStored<DqliteForm.\(form)>"
     }

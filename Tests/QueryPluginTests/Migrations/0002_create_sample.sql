@@ -5,3 +5,4 @@ CREATE TABLE sample (
 CREATE TABLE note (sample BLOB NOT NULL REFERENCES sample (id), details TEXT, draft TEXT, color TEXT, secret TEXT);
 CREATE TABLE receipt (bookmark INTEGER PRIMARY KEY REFERENCES bookmark);
 CREATE TABLE refund (receipt INTEGER NOT NULL REFERENCES receipt);
+CREATE TABLE budget (spent INTEGER NOT NULL, cents INTEGER NOT NULL);

@@ -49,3 +49,11 @@ INSERT INTO refund (receipt) VALUES (:receipt) RETURNING receipt;
 
 -- name: payments :many
 SELECT day, amount FROM payment WHERE bookmark = :bookmark;
+
+-- name: addBudget :exec
+INSERT INTO budget (spent, cents) VALUES (:spent, :cents);
+
+-- name: budgetsWithin :many
+-- scan: ok
+-- param: limit Decimal
+SELECT cents FROM budget WHERE spent + 10 <= :limit ORDER BY cents;

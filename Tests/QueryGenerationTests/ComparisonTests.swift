@@ -1,0 +1,66 @@
+import Testing
+
+/// A comparison whose result cannot depend on its values stops the build.
+@Suite struct ComparisonTests {
+    private static let schema = """
+        CREATE TABLE e (id INTEGER PRIMARY KEY, name TEXT NOT NULL, hash BLOB, spent INTEGER NOT NULL,
+            created DATETIME NOT NULL CHECK (created <> 0), indexed_at DATETIME, expires INTEGER, ends INTEGER);
+        CREATE INDEX e_indexed_at ON e (indexed_at);
+        CREATE INDEX e_ends ON e (ends);
+        CREATE VIEW total AS SELECT name, sum(spent) AS amount FROM e GROUP BY name;
+        CREATE VIRTUAL TABLE page USING fts5 (book, text);
+        """
+
+    private func messages(_ sql: String, _ settings: String = "defaults: 2") -> [String] {
+        SampleSchema.generate(sql, settings: settings, schema: Self.schema).messages
+    }
+
+    @Test(arguments: [
+        "-- param: limit String\nSELECT id FROM e WHERE spent + 10 <= :limit",
+        "-- param: day DqliteDay\nSELECT id FROM e WHERE expires < :day",
+        "SELECT id FROM e WHERE name = :x OR length(name) = :x",
+        "SELECT id FROM e WHERE created > :since AND unixepoch() > :since",
+        "SELECT id FROM e WHERE created > unixepoch() - 60",
+        "SELECT id FROM e WHERE indexed_at > unixepoch() - 60",
+        "SELECT id FROM e WHERE expires < datetime('now')",
+        "SELECT id FROM e WHERE ends < CURRENT_TIMESTAMP",
+        "SELECT id FROM e WHERE strftime('%Y', created) = 2026",
+        "SELECT id FROM e WHERE strftime('%w', created) IN (0, 5, 6)",
+        "SELECT name FROM e GROUP BY name HAVING count(*) > '5'",
+        "SELECT id FROM e WHERE hash = 'ab'",
+        // The client cannot adapt these.
+        "-- param: x Decimal\nSELECT name FROM total WHERE amount = :x",
+        "-- param: x Decimal\nSELECT id FROM e WHERE (spent + 1, id) > (:x, :id)",
+        "-- param: x Decimal\nWITH l (v) AS (SELECT :x) SELECT id FROM e, l WHERE spent + 1 < v",
+    ])
+    func constantComparisonIsRejected(_ sql: String) {
+        let messages = self.messages(sql)
+        #expect(messages.map { $0.contains("error: SQLite compares") } == [true], "\(messages)")
+        // Older programs still build.
+        #expect(self.messages(sql, "defaults: 1") == messages.map { $0.replacing("error:", with: "warning:") })
+    }
+
+    @Test(arguments: [
+        "SELECT id FROM e WHERE spent + 10 <= :limit",
+        "SELECT id FROM e WHERE spent = '5' AND name = 5 AND name = spent AND ends > '5'",
+        "SELECT id FROM e WHERE created > datetime('now') AND unixepoch(created) > expires AND indexed_at < :now",
+        "SELECT id FROM e WHERE CAST(strftime('%Y', created) AS INTEGER) = 2026",
+        "-- param: x Date unix-seconds\nSELECT id FROM e WHERE ends < :x AND unixepoch() < :x",
+        "-- param: x Own\nSELECT id FROM e WHERE name = :x OR length(name) = :x",
+        "SELECT sum(spent) OVER (ORDER BY id RANGE BETWEEN 1 PRECEDING AND 2 FOLLOWING) AS n FROM e",
+        "SELECT DISTINCT x FROM (SELECT id AS x FROM e UNION ALL SELECT name FROM e) ORDER BY x LIMIT 3",
+        "UPDATE e SET created = :created RETURNING id",
+        "SELECT text FROM page WHERE book = 5",
+        // The client adapts these.
+        "-- param: x Decimal\nSELECT id FROM e WHERE :x IS NULL OR spent + 10 <= :x",
+        "-- param: x Decimal\nSELECT name FROM total WHERE amount > :x",
+        "-- param: x Decimal\nSELECT id FROM e WHERE spent + 10 IN (:x)",
+    ])
+    func otherComparisonIsAccepted(_ sql: String) { #expect(self.messages(sql) == []) }
+
+    @Test func messageNamesBothSides() {
+        #expect(
+            self.messages("-- param: now Date\nSELECT id FROM e\nWHERE expires < :now").joined().hasPrefix(
+                "query.sql:5:17: error: SQLite compares a number (e.expires) with text (the parameter now) by their"))
+    }
+}
