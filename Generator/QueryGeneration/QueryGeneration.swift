@@ -94,6 +94,11 @@ public struct QueryGeneration: Sendable {
                     }
                     var function = try analyzer.function(for: query, &self.log)
                     advice.check(function, of: query, &self.log)
+                    if let mistake = try ConstantComparisons(function, of: query, schema).first(in: database) {
+                        // An older program can be right, because its columns need not hold what their types suggest.
+                        guard settings.defaults ?? .first == .first else { throw mistake }
+                        self.log.warning(file, mistake.offset, mistake.message)
+                    }
                     let needed =
                         ["Migrations"] + function.columns.map(\.type.name) + function.parameters.map(\.type.name)
                     if let type = query.rowType, needed.contains(type.text) {

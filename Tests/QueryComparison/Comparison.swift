@@ -52,6 +52,10 @@ struct Comparison {
         for index in 0..<40 {
             let hasStar = !index.isMultiple(of: 2)
             let sql = hasStar ? joins.statement() : writer.statement()
+            // The analysis of a long program takes as long as that of a hundred others.
+            var instructions = 0
+            try? empty.rows("EXPLAIN " + sql) { _ in instructions += 1 }
+            if instructions > 200, !random.once(in: 20) { continue }
             functions.damage(sql)
             guard let statement = try? empty.prepare(sql) else {
                 self.rejected += 1

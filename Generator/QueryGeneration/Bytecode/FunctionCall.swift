@@ -185,7 +185,8 @@ extension Interpreter {
         switch call.name {
         case "abs", "ceil", "ceiling", "floor", "trunc":
             if let argument = arguments.first { result.classes = Self.arithmetic(argument.classes, argument.classes) }
-        case "date", "time", "datetime", "current_date", "current_time", "current_timestamp": result.isDateText = true
+        case "date", "time", "datetime", "current_date", "current_time", "current_timestamp":
+            result.isNeverNumber = true
         case "substr", "substring":
             if let argument = arguments.first, !argument.classes.intersects(.blob) { result.classes = .text }
         default: break

@@ -1,16 +1,10 @@
 /// The values that instructions compare.
 extension Interpreter {
-    /// All values that one instruction compares, after SQLite has converted them. None of them is only NULL.
-    struct Comparison {
-        struct Operand {
-            var value: Value
-            /// The numbers of the parameters that the value can be.
-            var parameters: [Int]
-        }
-
-        /// Both operands.
-        var operands: [Operand]
-        var isEquality: Bool
+    /// All values on one side of an instruction that compares, after SQLite has converted them.
+    struct Operand {
+        var value: Value
+        /// The numbers of the parameters that the value can be.
+        var parameters: [Int]
     }
 
     /// Records the operands of an instruction that compares two registers.
@@ -24,17 +18,16 @@ extension Interpreter {
             value.classes = Self.converted(value.classes, to: Unicode.Scalar(UInt8(min(instruction.p5 & 0x47, 0x43))))
             return value
         }
-        self.record(values, at: position << 8, isEquality: instruction.opcode == .eq || instruction.opcode == .ne)
+        self.record(values, at: position << 8)
     }
 
     /// Records two values that an instruction compares, such as a key and a field of an index.
-    func record(_ values: [Value], at place: Int, isEquality: Bool) {
+    func record(_ values: [Value], at place: Int) {
         guard values.allSatisfy({ !$0.classes.notNull.isEmpty }) else { return }
-        let known = self.comparisons[place]?.operands.map(\.value) ?? values
-        let operands = zip(known, values).map { known, new in
+        let known = self.comparisons[place]?.map(\.value) ?? values
+        self.comparisons[place] = zip(known, values).map { known, new in
             let value = known.joined(with: new, in: self.schema)
-            return Comparison.Operand(value: value, parameters: self.parameters(in: value))
+            return Operand(value: value, parameters: self.parameters(in: value))
         }
-        self.comparisons[place] = Comparison(operands: operands, isEquality: isEquality)
     }
 }

@@ -318,7 +318,7 @@ extension Interpreter {
                 if instruction.opcode != .noConflict, !self.relations[relation].isOpen {
                     let stored = Value(
                         classes: field.classes, origin: field.origin, parameter: self.parameter(of: field))
-                    self.record([stored, key], at: position << 8 | index & 0xff, isEquality: true)
+                    self.record([stored, key], at: position << 8 | index & 0xff)
                 }
                 guard key.parameter == 0 else { continue }
                 for parameter in field.parameters {

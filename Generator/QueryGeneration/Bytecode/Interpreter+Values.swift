@@ -69,7 +69,9 @@ extension Interpreter {
         case .softNull: self.write(p1, .null, &state)
         case .variable:
             let parameter = self.parameters[p1 - 1]
-            let value = Value(classes: parameter.classes, origin: parameter.origin, parameter: Int32(p1))
+            let value = Value(
+                classes: parameter.classes, isNeverNumber: parameter.isNeverNumber, origin: parameter.origin,
+                parameter: Int32(p1))
             self.write(p2, value, &state)
         case .move:
             for offset in 0..<p3 {

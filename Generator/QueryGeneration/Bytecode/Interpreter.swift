@@ -70,8 +70,8 @@ final class Interpreter {
     var columns: [Relation.Field] = []
     /// The uses of each parameter, by instruction.
     var uses: [Int: [Int: Use]] = [:]
-    /// The comparisons, by instruction and field.
-    var comparisons: [Int: Comparison] = [:]
+    /// The two operands of each comparison, by instruction and field.
+    var comparisons: [Int: [Operand]] = [:]
 
     init(_ program: [Instruction], _ schema: Schema, _ defaults: Defaults, parameters: [Relation.Field]) {
         self.defaults = defaults

@@ -8,8 +8,8 @@ struct Value {
     var isStepped = false
     /// Whether the value is a number other than zero.
     var isNonZero = false
-    /// Whether the value is a date or a time from one of SQLite's functions, which no affinity converts to a number.
-    var isDateText = false
+    /// Whether the value is text that no affinity converts to a number, such as a date.
+    var isNeverNumber = false
     var origin = Origin.none
     /// The number of the parameter whose value the register can contain. Zero means none, and -1 means that different
     /// paths write different parameters. Lower numbers identify a group in ``Interpreter/parameterGroups``.
@@ -28,7 +28,7 @@ struct Value {
         self.classes.bits == other.classes.bits && self.inputs.bits == other.inputs.bits
             && self.source == other.source && self.origin == other.origin && self.isStepped == other.isStepped
             && self.isNonZero == other.isNonZero && self.parameter == other.parameter && self.record == other.record
-            && self.isDateText == other.isDateText
+            && self.isNeverNumber == other.isNeverNumber
     }
 
     func joined(with other: Value, in schema: Schema) -> Value {
@@ -39,7 +39,7 @@ struct Value {
         result.inputs = self.inputs | other.inputs
         result.isStepped = self.isStepped || other.isStepped
         result.isNonZero = self.isNonZero && other.isNonZero
-        result.isDateText = self.isDateText && other.isDateText
+        result.isNeverNumber = self.isNeverNumber && other.isNeverNumber
         result.origin = self.origin.joined(with: other.origin, in: schema)
         // Keep a parameter even if only one path has it, because the next instructions show how it is used.
         if self.parameter == 0 { result.parameter = other.parameter }

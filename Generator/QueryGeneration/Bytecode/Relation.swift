@@ -7,6 +7,8 @@ struct Relation {
         var parameters: [Int] = []
         /// The relation whose row the field contains, or -1 if it contains no row. A sorter can store whole rows.
         var record: Int32 = -1
+        /// ``Value/isNeverNumber`` for a parameter.
+        var isNeverNumber = false
         /// Whether an index sorts the field in descending order.
         var isDescending = false
     }

@@ -160,8 +160,8 @@ struct StatementAnalysis {
         return interpreter.columns.indices.filter { interpreter.columns[$0].classes.canBeNull }
     }
 
-    /// Returns the comparisons in the order of the bytecode, or none if it cannot be analyzed.
-    func comparisons(parameters: [Relation.Field]) -> [Interpreter.Comparison] {
+    /// Returns the operands of each comparison, or none if the bytecode cannot be analyzed.
+    func comparisons(parameters: [Relation.Field]) -> [[Interpreter.Operand]] {
         guard let program = self.program else { return [] }
         let interpreter = self.interpreter(program, parameters)
         return interpreter.run() ? interpreter.comparisons.sorted { $0.key < $1.key }.map(\.value) : []

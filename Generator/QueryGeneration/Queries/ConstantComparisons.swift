@@ -1,11 +1,13 @@
 /// Finds a comparison whose result does not depend on its values.
 ///
-/// SQLite sorts every number before every text, and every text before every BLOB. It converts a value only for a column,
-/// and a date never looks like a number.
+/// SQLite sorts every number before every text, and every text before every BLOB. It converts a value only for a
+/// column, and a date never looks like a number.
 struct ConstantComparisons {
-    let sql: SQLText
-    let parameters: ParameterTypes
-    let schema: Schema
+    private let sql: SQLText
+    private let parameters: [QueryFunction.Parameter]
+    /// The tokens of each parameter.
+    private let tokens: [[Int]]
+    private let schema: Schema
 
     private static let classes: [String: StorageClasses] = {
         var classes: [String: StorageClasses] = ["Data": .blob, "[UInt8]": .blob]
@@ -15,19 +17,29 @@ struct ConstantComparisons {
         return classes
     }()
 
-    /// - Parameter text: The statement with its columns expanded.
-    func first(in text: String, _ database: Database) -> Mistake? {
+    init(_ function: QueryFunction, of query: Query, _ schema: Schema) throws(Mistake) {
+        (self.sql, self.parameters, self.schema) = (query.sql, function.parameters, schema)
+        self.tokens = try ParameterNumbers(query).tokens
+    }
+
+    func first(in database: Database) -> Mistake? {
+        let values = self.tokens.indices.flatMap { index in self.tokens[index].map { (token: $0, value: index) } }
+        let text = BoundSQL(self.sql.file.text(self.sql.range), values: values.sorted { $0 < $1 }.map(\.value))
         // The comparisons in CHECK constraints are not those of the statement.
         try? database.run("PRAGMA ignore_check_constraints = ON")
-        let analysis = try? StatementAnalysis(text, in: database, self.schema, .second)
+        let analysis = try? StatementAnalysis(text.numbered(), in: database, self.schema, .second)
         try? database.run("PRAGMA ignore_check_constraints = OFF")
-        let fields = self.parameters.list.map { parameter in
-            Relation.Field(classes: (parameter.type.form?.classes ?? Self.classes[parameter.type.name] ?? .any) | .null)
+        let fields = self.parameters.map(\.type).map { type in
+            Relation.Field(
+                classes: (type.form?.classes ?? Self.classes[type.name] ?? .any) | .null,
+                isNeverNumber: Self.isNeverNumber(type))
         }
-        for comparison in analysis?.comparisons(parameters: fields) ?? [] {
-            let classes = comparison.operands.map(self.classes(of:))
-            guard !classes[0].intersects(classes[1]), !self.isAdaptedByClient(comparison) else { continue }
-            let places = comparison.operands.map(self.place(of:))
+        for operands in analysis?.comparisons(parameters: fields) ?? [] {
+            let classes = operands.map { self.classes(of: $0.value) }
+            guard !classes[0].intersects(classes[1]), !operands.contains(where: self.isAdaptedByClient) else {
+                continue
+            }
+            let places = operands.map(self.place(of:))
             let sides = zip(classes, places).map { classes, place in
                 (classes == .number ? "a number" : classes == .blob ? "a BLOB" : "text")
                     + (place.map { " (\($0.name))" } ?? "")
@@ -40,55 +52,65 @@ struct ConstantComparisons {
         return nil
     }
 
+    private static func isNeverNumber(_ type: ValueType) -> Bool {
+        ["Date", "DqliteDay", "UUID"].contains(type.name) && type.form?.classes ?? .text == .text
+    }
+
     /// Returns the storage classes of an operand. INTEGER and REAL count as one.
-    private func classes(of operand: Interpreter.Comparison.Operand) -> StorageClasses {
-        let value = operand.value
-        var types = operand.parameters.map { self.parameters.list[$0 - 1].type }
+    private func classes(of value: Value) -> StorageClasses {
         if let column = value.origin.typeColumn.map({ self.schema.columns[$0] }) {
             // The type of such a column is only a guess.
             if column.declaredType.isEmpty, !column.isConfigured { return .any }
-            types.append(ValueType(column.type, isOptional: false))
+            if Self.isNeverNumber(ValueType(column.type, isOptional: false)) { return .text }
+            // A setting can give a column a type whose values it does not declare, such as String for a BLOB.
+            let written = column.type.form?.classes ?? Self.classes[column.type.name] ?? .none
+            if !written.intersects(column.type.classes) { return .any }
         }
-        let isNeverNumber = types.allSatisfy {
-            ["Date", "DqliteDay", "UUID"].contains($0.name) && $0.form?.classes ?? .text == .text
-        }
-        if value.isDateText || (isNeverNumber && !types.isEmpty) { return .text }
+        if value.isNeverNumber { return .text }
         return value.classes.intersects(.number) ? value.classes.notNull | .number : value.classes.notNull
     }
 
-    private func place(of operand: Interpreter.Comparison.Operand) -> (name: String, token: Int?)? {
+    private func place(of operand: Interpreter.Operand) -> (name: String, token: Int?)? {
         if let number = operand.parameters.first {
-            return (
-                "the parameter " + self.parameters.list[number - 1].name, self.parameters.numbers.tokens[number - 1][0]
-            )
+            return ("the parameter " + self.parameters[number - 1].name, self.tokens[number - 1][0])
         }
         guard let column = operand.value.origin.column.map({ self.schema.columns[$0] }) else { return nil }
         return ("\(column.table).\(column.name)", self.sql.firstName(column.name))
     }
 
-    /// Returns `true` if the client makes the comparison numeric. It does so for a `Decimal` that the text shows as an
-    /// operand, except that it takes a computed column of a view for one that converts an equal value itself.
-    private func isAdaptedByClient(_ comparison: Interpreter.Comparison) -> Bool {
-        let sql = self.sql
-        if comparison.isEquality, self.schema.tables.contains(where: { $0.isView && sql.firstName($0.name) != nil }) {
-            return false
-        }
-        func isOperator(_ index: Int) -> Bool {
-            sql.isWord(index, in: ["IS", "NOT", "BETWEEN", "AND", "IN", "WHEN"])
-                || (sql.tokens.indices.contains(index) && "<>=!".utf8.contains(sql.file.bytes[sql.offset(index)]))
-        }
+    // MARK: Decimals
+
+    /// Returns `true` for a `Decimal` whose comparison the client makes numeric when the function is called.
+    private func isAdaptedByClient(_ operand: Interpreter.Operand) -> Bool {
         // An operand can be one of several parameters, which the analysis does not list.
-        let numbers = comparison.operands.flatMap {
-            $0.value.parameter == -1 ? self.parameters.list.indices.map { $0 + 1 } : $0.parameters
+        let indexes = operand.value.parameter == -1 ? Array(self.parameters.indices) : operand.parameters.map { $0 - 1 }
+        return indexes.contains { index in
+            self.parameters[index].type.name == "Decimal" && self.parameters[index].type.form == nil
+                && self.tokens[index].contains { self.isOperand($0..<$0 + 1, isRow: false) }
         }
-        return numbers.filter {
-            self.parameters.list[$0 - 1].type.name == "Decimal" && self.parameters.list[$0 - 1].type.form == nil
+    }
+
+    /// Returns `true` if the text shows that an expression is compared: alone, or in a list, a row value, or
+    /// `coalesce`. The client sees nothing but the text, and does not adapt a row value before IN.
+    private func isOperand(_ tokens: Range<Int>, isRow: Bool) -> Bool {
+        let (sql, before, after) = (self.sql, tokens.lowerBound - 1, tokens.upperBound)
+        func isSign(_ index: Int) -> Bool {
+            sql.tokens.indices.contains(index) && "<>=!".utf8.contains(sql.file.bytes[sql.offset(index)])
         }
-        .flatMap { self.parameters.numbers.tokens[$0 - 1] }
-        .contains { token in
-            let open = (0..<token).last { sql.depths[$0] < sql.depths[token] } ?? 0
-            return isOperator(token - 1) || isOperator(token + 1)
-                || sql.isWord(open - 1, in: ["IN", "COALESCE", "IFNULL"])
+        if sql.isWord(after, in: ["IN", "NOT"]) { return !isRow }
+        if isSign(before) || isSign(after) || sql.isWord(after, in: ["IS", "BETWEEN"])
+            || sql.isWord(before, in: ["IS", "NOT", "BETWEEN", "AND", "IN", "CASE", "WHEN"])
+            || sql.isWord(before - 1, "DISTINCT")
+        {
+            return true
         }
+        let depth = sql.depths[tokens.lowerBound]
+        guard sql.isSymbol(before, "(") || sql.isSymbol(before, ","),
+            let open = (0...before).last(where: { sql.depths[$0] < depth }),
+            !sql.isWord(open + 1, in: ["SELECT", "VALUES", "WITH"])
+        else { return false }
+        let end = min(sql.end(from: after, depth: depth) + 1, sql.count)
+        if sql.isWord(open - 1, in: ["COALESCE", "IFNULL"]) { return self.isOperand(open - 1..<end, isRow: false) }
+        return self.isOperand(open..<end, isRow: before != open || after != end - 1)
     }
 }

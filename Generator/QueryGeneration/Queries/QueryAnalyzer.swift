@@ -45,15 +45,6 @@ struct QueryAnalyzer {
         let pieces = expanded.pieces(parameters, suffix: id?.returning ?? "")
         let check = RewriteCheck(query: query, numbers: numbers, expansion: expansion)
         guard check.agrees(with: pieces, suffix: id?.returning ?? "") else { throw disagreement }
-        let comparisons = ConstantComparisons(sql: query.sql, parameters: parameters, schema: self.schema)
-        if let mistake = comparisons.first(in: text, self.database) {
-            // A released program can be right, because its columns need not contain what their types suggest.
-            if self.defaults == .first {
-                diagnostics.warning(query.sql.file, mistake.offset, mistake.message)
-            } else {
-                diagnostics.error(query.sql.file, mistake.offset, mistake.message)
-            }
-        }
         if !query.allowsScan { try self.checkPlan(query, text, &diagnostics) }
         let isStruct = columns.list.count > 1 || columns.list.first?.group != nil
         let isReleased =

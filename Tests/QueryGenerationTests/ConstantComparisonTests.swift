@@ -1,7 +1,7 @@
 import Testing
 
 /// A comparison whose result cannot depend on its values stops the build.
-@Suite struct ComparisonTests {
+@Suite struct ConstantComparisonTests {
     private static let schema = """
         CREATE TABLE e (id INTEGER PRIMARY KEY, name TEXT NOT NULL, hash BLOB, spent INTEGER NOT NULL,
             created DATETIME NOT NULL CHECK (created <> 0), indexed_at DATETIME, expires INTEGER, ends INTEGER);
@@ -29,8 +29,8 @@ import Testing
         "SELECT name FROM e GROUP BY name HAVING count(*) > '5'",
         "SELECT id FROM e WHERE hash = 'ab'",
         // The client cannot adapt these.
-        "-- param: x Decimal\nSELECT name FROM total WHERE amount = :x",
-        "-- param: x Decimal\nSELECT id FROM e WHERE (spent + 1, id) > (:x, :id)",
+        "-- param: x Decimal\nSELECT id FROM e WHERE (:x, id) IN (SELECT spent + 1, id FROM e)",
+        "-- param: x Decimal\nSELECT id FROM e WHERE spent + 1 < CASE WHEN id > 1 THEN :x END",
         "-- param: x Decimal\nWITH l (v) AS (SELECT :x) SELECT id FROM e, l WHERE spent + 1 < v",
     ])
     func constantComparisonIsRejected(_ sql: String) {
@@ -50,13 +50,21 @@ import Testing
         "SELECT sum(spent) OVER (ORDER BY id RANGE BETWEEN 1 PRECEDING AND 2 FOLLOWING) AS n FROM e",
         "SELECT DISTINCT x FROM (SELECT id AS x FROM e UNION ALL SELECT name FROM e) ORDER BY x LIMIT 3",
         "UPDATE e SET created = :created RETURNING id",
+        "SELECT id FROM e WHERE coalesce(:since, 0) = 0 OR created > :since",
+        "SELECT id FROM e WHERE length(name) = $2 AND lower(name) = $1",
         "SELECT text FROM page WHERE book = 5",
         // The client adapts these.
         "-- param: x Decimal\nSELECT id FROM e WHERE :x IS NULL OR spent + 10 <= :x",
-        "-- param: x Decimal\nSELECT name FROM total WHERE amount > :x",
+        "-- param: x Decimal\nSELECT name FROM total WHERE amount = :x",
+        "-- param: x Decimal\nSELECT id FROM e WHERE (spent + 1, id) > (coalesce(:x, '0'), :id)",
         "-- param: x Decimal\nSELECT id FROM e WHERE spent + 10 IN (:x)",
     ])
     func otherComparisonIsAccepted(_ sql: String) { #expect(self.messages(sql) == []) }
+
+    @Test(arguments: ["String", "DqliteValue", "Own"])
+    func settingDecidesWhatAColumnContains(_ type: String) {
+        #expect(self.messages("SELECT id FROM e WHERE hash IN (:x, 'a')", "defaults: 2\ncolumn: e.hash \(type)") == [])
+    }
 
     @Test func messageNamesBothSides() {
         #expect(
