@@ -44,7 +44,8 @@ extension DqliteConfiguration {
     /// Sets timeouts that a busy machine does not reach.
     mutating func makePatient() {
         (self.callTimeout, self.handoverTimeout) = (.seconds(60), .seconds(60))
-        self.node.consensus.electionTimeout = .seconds(10)
+        // The last node of a test waits this long for a successor when it stops.
+        self.node.consensus.electionTimeout = .seconds(3)
         self.client.probeTimeout = .seconds(10)
     }
 }

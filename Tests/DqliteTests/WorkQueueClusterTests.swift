@@ -51,7 +51,7 @@ struct WorkQueueClusterTests {
 
     /// Each write touches the page that the query reads.
     @Test(arguments: [false, true])
-    func equalResultNeedsRowsAndWriteOfThisCopy(isEmpty: Bool) async throws {
+    func equalResultNeedsRowsAndOwnWriteToThisDatabase(isEmpty: Bool) async throws {
         try await DqliteTestCluster.withDatabases(nodes: 2, migrations: Outbox.migrations) {
             $0.makePatient()
         } _: { cluster in
@@ -64,6 +64,7 @@ struct WorkQueueClusterTests {
             }.makeAsyncIterator()
             let first = try #require(try await counts.next())
             try await writer.post(["b"])
+            try await copy.database(named: "other").execute("CREATE TABLE t (x)")
             async let writing: Void = {
                 for await _ in runs.dropFirst() { break }
                 try await writer.post(["a"])

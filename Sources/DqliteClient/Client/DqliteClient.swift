@@ -222,7 +222,7 @@ public final class DqliteClient: DqliteQueryable {
             let isIdempotent = query.onlyReads
             var attempts = try self.begin(options, onlyReads: isIdempotent)
             let number = isIdempotent ? nil : self.readers.writes.begin()
-            defer { if let number { self.readers.writes.end(number) } }
+            defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
             while true {
                 let leader = try await self.board.leader(until: attempts.deadline)
                 var options = options
@@ -273,8 +273,8 @@ public final class DqliteClient: DqliteQueryable {
             throw error.at(file: file, line: line)
         }
         defer { withExtendedLifetime(session) {} }
-        self.readers.writes.beginSession()
-        defer { self.readers.writes.endSession() }
+        self.readers.writes.beginSession(in: self.configuration.database)
+        defer { self.readers.writes.endSession(in: self.configuration.database) }
         do {
             let value = try await body(session.connection)
             await session.connection.close()

@@ -24,16 +24,22 @@ final class Observer<Value> {
     /// The run that knows that the loop is handling a result.
     private var workerRun: WorkerRun?
 
-    init(_ observation: DqliteObservation<Value>) { self.observation = observation }
+    init(_ observation: DqliteObservation<Value>) {
+        self.observation = observation
+        self.writes.addObserver(of: self.database)
+    }
 
     deinit {
         // The request that closes the session would wait for the next change, and time out if there is none.
         if let change = self.change { change.link.cancel(change.id) }
         self.session?.drop()
         self.workerRun?.endResult(of: ObjectIdentifier(self))
+        self.writes.removeObserver(of: self.database)
     }
 
     private var client: DqliteClient { self.observation.client }
+    private var database: String { self.client.configuration.database }
+    private var writes: WriteCounter { self.client.readers.writes }
 
     /// Waits for a result that differs from the last one, or whose rows the loop has to handle again.
     func next() async throws -> Value {
@@ -46,14 +52,14 @@ final class Observer<Value> {
         self.workerRun = WorkerRun.current(for: self.client)
         await self.workerRun?.beginResult(of: ObjectIdentifier(self))
         try Task.checkCancellation()
-        self.writeMark = summary.hasRows ? self.client.readers.writes.mark : nil
+        self.writeMark = summary.hasRows ? self.writes.mark : nil
         return value
     }
 
     /// Returns `true` if the loop may have changed the rows of the last result. If equal rows have replaced them since,
     /// no run can tell, because the state in between is gone (rule 53).
     private func mayHaveChangedRows() async -> Bool {
-        guard let mark = self.writeMark, self.client.readers.writes.hasWritten(since: mark) else { return false }
+        guard let mark = self.writeMark, self.writes.hasWritten(to: self.database, since: mark) else { return false }
         guard let session = self.session, let change = self.change?.completion, !change.isCompleted else { return true }
         let isKnown = await self.client.readers.awaitReports(for: session)
         return !isKnown || change.isCompleted
@@ -104,7 +110,7 @@ final class Observer<Value> {
         let address = try await self.interruptible { () throws(DqliteError) in try await self.member(after: failures) }
         let readers = self.client.readers
         try await self.takeTurn()
-        defer { readers.evaluations.release(in: self.client.configuration.database) }
+        defer { readers.evaluations.release(in: self.database) }
         let session = try await self.interruptible { () throws(DqliteError) in try await self.session(on: address) }
         // A new session may be on another node, so its first snapshot includes every committed entry.
         var options = DqliteCallOptions(

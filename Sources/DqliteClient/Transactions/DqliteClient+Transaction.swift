@@ -46,7 +46,7 @@ extension DqliteClient {
             throw error.at(file: file, line: line)
         }
         let number = options.isReadOnly ? nil : self.readers.writes.begin()
-        defer { if let number { self.readers.writes.end(number) } }
+        defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
         while true {
             let session: MemberConnection.Lease
             do throws(DqliteError) {
