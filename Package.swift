@@ -156,11 +156,16 @@ let package = Package(
             ],
             swiftSettings: settings),
 
-        // Client.
+        // Client. It exports DqliteValues, which is separate so that Swift rejects a second conformance of `Decimal`
+        // and other Foundation types. Swift ignores one if the first is in the module of the protocol.
+        .target(
+            name: "DqliteValues",
+            dependencies: ["DqliteProtocol", "DqliteWire", .product(name: "NIOCore", package: "swift-nio")],
+            swiftSettings: settings),
         .target(
             name: "DqliteClient",
             dependencies: [
-                "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteWire",
+                "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteValues", "DqliteWire",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),

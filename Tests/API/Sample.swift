@@ -1,15 +1,13 @@
 // scripts/check-api tests itself with this module. It compares the module with and without CHANGED, and must report
 // exactly the errors in the comments.
 
+@_exported import SamplePart
+
 #if CHANGED
     // error: Func removed() has been removed
     // error: Func removedAlias() has been removed
     // error: Func retyped(_:) has parameter 0 type change
     public func retyped(_ value: String) {}
-    public typealias Number = Int
-    public func respelled(_ value: inout Number) {}
-    // error: Func aliased(_:) has parameter 0 type change
-    public func aliased(_ value: Number) {}
     // error: Func relabeled(old:) has been renamed
     public func relabeled(new: Int) {}
     // error: Func defaulted(_:) has removed default argument
@@ -56,12 +54,19 @@
     public enum AddedEnum { case one }
     @available(*, deprecated) public func nowDeprecated() {}
     package enum Private { case one, two }
+
+    // The other declarations have moved to SamplePart.swift.
+    // error: Func Moved.removed() has been removed
+    // error: Func Moved.retyped(_:) has parameter 0 type change
+    // error: Func Moved.suspending()
+    // error: Func MovedProtocol.lostDefault()
+    extension Moved {
+        public func left(_ other: Moved, _ failure: Failure) {}
+    }
 #else
     public func removed() {}
     @available(*, deprecated) public func removedAlias() {}
     public func retyped(_ value: Int) {}
-    public func respelled(_ value: inout Int) {}
-    public func aliased(_ value: String) {}
     public func relabeled(old: Int) {}
     public func defaulted(_ value: Int = 0) {}
     public func throwing() {}
@@ -75,6 +80,17 @@
     public func nowDeprecated() {}
     package enum Private { case one }
     package func removedFromPackage() {}
+    public struct Moved {
+        public func kept(_ other: Moved) {}
+        public func removed() {}
+        public func retyped(_ value: Int) {}
+        public func suspending() {}
+        public func left(_ other: Moved, _ failure: Failure) {}
+    }
+    public protocol MovedProtocol { func lostDefault() }
+    extension MovedProtocol {
+        public func lostDefault() {}
+    }
 #endif
 
 public struct Failure: Error {}

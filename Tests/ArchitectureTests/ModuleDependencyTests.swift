@@ -26,9 +26,11 @@ import Testing
             "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOHTTP1", "NIOPosix",
             "ServiceLifecycle",
         ],
+        "DqliteValues": ["DqliteProtocol", "DqliteWire", "Foundation", "FoundationEssentials", "NIOCore"],
         "DqliteClient": [
-            "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteWire", "Foundation",
-            "FoundationEssentials", "CoreMetrics", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "Tracing",
+            "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteValues", "DqliteWire",
+            "Foundation", "FoundationEssentials", "CoreMetrics", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
+            "Tracing",
         ],
         "DqliteServerStores": ["CSQLite", "DqliteClient", "Foundation", "NIOPosix", "Yams"],
         "Dqlite": [

@@ -1,4 +1,5 @@
 @_exported public import DqliteMembership
+@_exported public import DqliteValues
 public import Logging
 public import NIOCore
 public import NIOPosix

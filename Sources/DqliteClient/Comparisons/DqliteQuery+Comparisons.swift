@@ -30,3 +30,16 @@ extension DqliteQuery {
         return query
     }
 }
+
+extension TypedText {
+    /// Returns `false` if it is certain that no comparison in the SQL needs a change for this value.
+    fileprivate func mayMatter(in sql: SQLOutline) -> Bool {
+        switch self {
+        case .decimal, .array: true
+        case .list(let elements): elements.first?.mayMatter(in: sql) ?? false
+        case .date: sql.computes || sql.hasJSON
+        case .day: sql.computes
+        case .uuid: sql.hasJSON
+        }
+    }
+}

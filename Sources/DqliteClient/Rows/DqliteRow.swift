@@ -46,9 +46,7 @@ public struct DqliteRow: Sendable {
     /// Returns the error of a type that needs more columns.
     @usableFromInline
     func columnIsMissing<Value>(for type: Value.Type, file: String, line: Int) -> DqliteDecodingError {
-        DqliteDecodingError(
-            .columnCountMismatch, columnName: "", columnIndex: self.endIndex, targetType: "\(type)",
-            valueType: nil, file: file, line: line)
+        self.memory.columnIsMissing(for: type, file: file, line: line)
     }
 
     /// The cell of the first column with this name.
@@ -75,7 +73,7 @@ extension DqliteRow: RandomAccessCollection {
     /// If there is no such column, the cell contains NULL, and decoding it throws.
     public subscript(position: Int) -> DqliteCell {
         guard self.indices.contains(position) else {
-            return DqliteCell(row: self, columnIndex: position, content: .null, file: #fileID, line: #line)
+            return DqliteCell(memory: self.memory, columnIndex: position, content: .null, file: #fileID, line: #line)
         }
         var walker = RowWalker(self)
         for _ in 0..<position { _ = walker.next() }

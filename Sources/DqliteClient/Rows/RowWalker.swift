@@ -39,7 +39,7 @@ struct RowWalker {
                 }
             }
         self.column = column + 1
-        return DqliteCell(row: row, columnIndex: column, content: content, file: file, line: line)
+        return DqliteCell(memory: row.memory, columnIndex: column, content: content, file: file, line: line)
     }
 
     /// Returns the value of the next cell. Call this only if there is one.

@@ -13,6 +13,6 @@ extension Data: DqliteDecodable, DqliteEncodable {
     /// Decodes a BLOB.
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Data {
         guard case .blob(let range) = cell.content else { throw cell.mismatch(as: Data.self) }
-        return cell.row.memory.withBytes(in: range) { Data($0) }
+        return cell.memory.withBytes(in: range) { Data($0) }
     }
 }

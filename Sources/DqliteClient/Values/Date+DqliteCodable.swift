@@ -28,7 +28,7 @@ extension Date: DqliteDecodable, DqliteEncodable {
     /// `HH:MM:SS.S…`. The time may end with `Z` or an offset from UTC, such as `+02:00`.
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Date {
         guard case .text(let range) = cell.content else { throw cell.mismatch(as: Date.self) }
-        guard let interval = cell.row.memory.withBytes(in: range, { DateText.interval(of: $0) }) else {
+        guard let interval = cell.memory.withBytes(in: range, { DateText.interval(of: $0) }) else {
             throw cell.mismatch(.outOfRange, as: Date.self)
         }
         return Date(timeIntervalSinceReferenceDate: interval)

@@ -12,7 +12,7 @@
 /// column with a type such as `DECIMAL`, `NUMERIC`, or `MONEY`, and in arithmetic.
 extension Decimal: DqliteDecodable, DqliteEncodable {
     /// Encodes the number as TEXT. The statement fails if the value is NaN.
-    public func encode(into bindings: inout DqliteForm.Bindings) {
+    public func encode(into bindings: inout DqliteBindings) {
         guard let number = DecimalText(self.description) else {
             return bindings.appendUnencodable("a Decimal that is not a number (NaN) cannot be stored")
         }
@@ -23,7 +23,7 @@ extension Decimal: DqliteDecodable, DqliteEncodable {
     /// Decodes an INTEGER, a REAL, or TEXT such as `-19.90` or `1.5e3`. Throws an error instead of rounding.
     ///
     /// A REAL becomes the shortest number that converts to the same REAL, such as 0.1.
-    public static func decode(from cell: DqliteForm.Cell) throws(DqliteDecodingError) -> Decimal {
+    public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Decimal {
         let text: String
         switch cell.content {
         case .integer(let value): text = "\(value)"

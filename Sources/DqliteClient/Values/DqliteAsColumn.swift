@@ -100,7 +100,7 @@ extension DqliteCell {
         let bytes = ByteBuffer(string: text ?? "")
         let memory = RowMemory(columns: DqliteColumns(names: [""]), part: bytes, encoding: .protobuf)
         self.init(
-            row: DqliteRow(memory: memory, offset: 0), columnIndex: 0,
-            content: text == nil ? content : .text(0..<bytes.readableBytes), file: #fileID, line: #line)
+            memory: memory, columnIndex: 0, content: text == nil ? content : .text(0..<bytes.readableBytes),
+            file: #fileID, line: #line)
     }
 }

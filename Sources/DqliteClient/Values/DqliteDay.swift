@@ -66,8 +66,9 @@ public struct DqliteDay: Hashable, Comparable, Sendable, LosslessStringConvertib
 extension DqliteDay: DqliteDecodable, DqliteEncodable {
     /// Encodes the day as TEXT.
     public func encode(into bindings: inout DqliteBindings) {
-        bindings.append(.text(self.description))
-        bindings.noteLast(as: .day(self))
+        let text = self.description
+        bindings.append(.text(text))
+        bindings.noteLast(as: .day(text))
     }
 
     /// Decodes `YYYY-MM-DD`. Midnight in any time zone may follow, because many libraries store a day in that way. Any

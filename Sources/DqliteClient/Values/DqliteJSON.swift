@@ -120,7 +120,7 @@ extension DqliteCell: _DqliteCell {
     func decodeJSON<Value: Decodable>(_ type: Value.Type) throws(DqliteDecodingError) -> Value {
         let json: Data
         switch self.content {
-        case .text(let range), .blob(let range): json = self.row.memory.withBytes(in: range) { Data($0) }
+        case .text(let range), .blob(let range): json = self.memory.withBytes(in: range) { Data($0) }
         // A column that is declared as JSON converts text to a number if it can.
         case .integer(let value): json = Data("\(value)".utf8)
         case .real(let value): json = Data("\(value)".utf8)

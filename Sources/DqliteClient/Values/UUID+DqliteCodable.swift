@@ -36,10 +36,10 @@ extension UUID: DqliteDecodable, DqliteEncodable {
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> UUID {
         if case .blob(let range) = cell.content {
             guard range.count == 16 else { throw cell.mismatch(.outOfRange, as: UUID.self) }
-            return cell.row.memory.withBytes(in: range) { UUID(uuid: $0.loadUnaligned(as: uuid_t.self)) }
+            return cell.memory.withBytes(in: range) { UUID(uuid: $0.loadUnaligned(as: uuid_t.self)) }
         }
         guard case .text(let range) = cell.content else { throw cell.mismatch(as: UUID.self) }
-        guard let uuid = cell.row.memory.withBytes(in: range, { Self.parse($0) }) else {
+        guard let uuid = cell.memory.withBytes(in: range, { Self.parse($0) }) else {
             throw cell.mismatch(.outOfRange, as: UUID.self)
         }
         return uuid

@@ -14,7 +14,23 @@ func copy(_ cell: DqliteCell, to bindings: inout DqliteBindings) throws {
 }
 
 extension Decimal {
-    init(cents cell: DqliteForm.Cell) throws { self = Decimal(try cell.decode(Int.self)) / 100 }
+    init(cents cell: DqliteCell) throws { self = Decimal(try cell.decode(Int.self)) / 100 }
 
-    func bindNegated(to bindings: inout DqliteForm.Bindings) { bindings.append(-self) }
+    func bindNegated(to bindings: inout DqliteBindings) { bindings.append(-self) }
+
+    enum Cents: DqliteStoredForm {
+        static func encode(_ value: Decimal, into bindings: inout DqliteBindings) {
+            bindings.append(Int64("\(value * 100)"))
+        }
+
+        static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Decimal {
+            Decimal(try cell.decode(Int64.self)) / 100
+        }
+    }
+}
+
+extension URL {
+    init(path cell: DqliteCell) throws { self.init(filePath: try cell.decode(String.self)) }
+
+    func bindPath(to bindings: inout DqliteBindings) { bindings.append(self.path) }
 }

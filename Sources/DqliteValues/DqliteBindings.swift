@@ -3,9 +3,9 @@ public struct DqliteBindings: Hashable, Sendable {
     /// The values.
     public private(set) var values: [DqliteValue]
     /// The reason why the statement cannot be sent, or `nil` if it can be sent.
-    private(set) var problem: String?
+    package private(set) var problem: String?
     /// The meanings of some of the values, with their indexes.
-    private(set) var types: [(index: Int, type: TypedText)] = []
+    package private(set) var types: [(index: Int, type: TypedText)] = []
 
     /// Creates empty bindings.
     public init() { self.values = [] }
@@ -26,27 +26,33 @@ public struct DqliteBindings: Hashable, Sendable {
     ///
     /// The value must encode itself as exactly one value. If it does not, the statement fails with
     /// ``DqliteError/Code-swift.struct/invalidQuery``, because the following parameters would get the wrong values.
+    @inlinable
     public mutating func append(_ value: some DqliteEncodable) {
         let count = self.values.count
         value.encode(into: &self)
-        let added = self.values.count - count
-        if added != 1 { self.note("parameter \(count + 1) encoded itself as \(added) values instead of one") }
+        if self.values.count != count + 1 { self.noteWrongCount(after: count) }
+    }
+
+    /// Records that the parameter after the first `count` ones has not appended exactly one value.
+    @usableFromInline
+    mutating func noteWrongCount(after count: Int) {
+        self.note("parameter \(count + 1) encoded itself as \(self.count - count) values instead of one")
     }
 
     /// Appends the values of other bindings, and keeps the reason why they cannot be sent.
     ///
     /// - Parameter source: The origin of the values, for the error message.
-    mutating func append(contentsOf other: DqliteBindings, from source: String) {
+    package mutating func append(contentsOf other: DqliteBindings, from source: String) {
         if let problem = other.problem { self.note("in \(source): \(problem)") }
         self.types += other.types.map { ($0.index + self.count, $0.type) }
         self.values += other.values
     }
 
     /// Records what the last value stands for.
-    mutating func noteLast(as type: TypedText) { self.types.append((self.count - 1, type)) }
+    package mutating func noteLast(as type: TypedText) { self.types.append((self.count - 1, type)) }
 
     /// Records why the statement cannot be sent. Only the first reason is kept.
-    mutating func note(_ problem: String) { self.problem = self.problem ?? problem }
+    package mutating func note(_ problem: String) { self.problem = self.problem ?? problem }
 
     /// Records that SQLite cannot store the value of the next parameter. The statement fails with
     /// ``DqliteError/Code-swift.struct/invalidQuery``.

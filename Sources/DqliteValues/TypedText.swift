@@ -1,17 +1,17 @@
 #if canImport(FoundationEssentials)
-    import FoundationEssentials
+    package import FoundationEssentials
 #else
-    import Foundation
+    package import Foundation
 #endif
 
 /// The meaning of a parameter, if its stored form is text that SQLite does not compare correctly everywhere.
-enum TypedText: Sendable {
+package enum TypedText: Sendable {
     /// A `Decimal`, which SQLite's calculations and JSON contain as a number.
     case decimal(DecimalText)
     /// A `Date`, which JSON contains as this number of milliseconds since 1970.
     case date(Double)
     /// A day, which JSON contains as the same text.
-    case day(DqliteDay)
+    case day(String)
     /// A `UUID`, which JSON contains in uppercase.
     case uuid(UUID)
     /// A JSON array with the stored forms of these values.
@@ -19,19 +19,8 @@ enum TypedText: Sendable {
     /// A JSON array with the JSON forms of values. The payload is the array with their stored forms.
     case array(String)
 
-    /// Returns `false` if it is certain that no comparison in the SQL needs a change for this value.
-    func mayMatter(in sql: SQLOutline) -> Bool {
-        switch self {
-        case .decimal, .array: true
-        case .list(let elements): elements.first?.mayMatter(in: sql) ?? false
-        case .date: sql.computes || sql.hasJSON
-        case .day: sql.computes
-        case .uuid: sql.hasJSON
-        }
-    }
-
     /// The value as the library writes it into JSON.
-    var json: String {
+    package var json: String {
         switch self {
         case .decimal(let number): number.text
         case .date(let milliseconds): "\(milliseconds)"

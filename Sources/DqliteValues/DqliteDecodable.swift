@@ -22,7 +22,7 @@ extension DqliteValue: DqliteDecodable {
         case .integer(let value): .integer(value)
         case .real(let value): .real(value)
         case .text: .text(try String.decode(from: cell))
-        case .blob(let range): .blob(cell.row.memory.slice(range))
+        case .blob(let range): .blob(cell.memory.slice(range))
         }
     }
 }
@@ -81,7 +81,7 @@ extension String: DqliteDecodable {
     /// ``DqliteCell/bytes``.
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> String {
         guard case .text(let range) = cell.content else { throw cell.mismatch(as: String.self) }
-        guard let string = cell.row.memory.withBytes(in: range, { String(validatedUTF8: $0) }) else {
+        guard let string = cell.memory.withBytes(in: range, { String(validatedUTF8: $0) }) else {
             throw cell.mismatch(.invalidUTF8, as: String.self)
         }
         return string
@@ -93,7 +93,7 @@ extension ByteBuffer: DqliteDecodable {
     /// memory.
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> ByteBuffer {
         guard case .blob(let range) = cell.content else { throw cell.mismatch(as: ByteBuffer.self) }
-        return cell.row.memory.slice(range)
+        return cell.memory.slice(range)
     }
 }
 
@@ -101,7 +101,7 @@ extension [UInt8]: DqliteDecodable {
     /// Decodes a BLOB.
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> [UInt8] {
         guard case .blob(let range) = cell.content else { throw cell.mismatch(as: [UInt8].self) }
-        return cell.row.memory.withBytes(in: range) { Array($0) }
+        return cell.memory.withBytes(in: range) { Array($0) }
     }
 }
 

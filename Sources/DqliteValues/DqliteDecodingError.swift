@@ -46,7 +46,7 @@ public struct DqliteDecodingError: Error, Hashable, Sendable, CustomStringConver
     /// The line of the call that decodes the value.
     public var line: Int
     /// Why the value is invalid, or `nil` if the code says enough.
-    var reason: String?
+    package var reason: String?
 
     public init(
         _ code: Code, columnName: String, columnIndex: Int, targetType: String, valueType: DqliteDataType?,

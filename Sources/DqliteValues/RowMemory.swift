@@ -1,27 +1,30 @@
-import DqliteProtocol
-import NIOCore
+public import DqliteProtocol
+public import NIOCore
 
 /// The memory of a result, or of a part of it.
 ///
 /// All rows and cells refer to this object, so that copying them is fast. The result of a short read of a node in the
-/// same process needs no other allocation, because such a read takes only a few microseconds.
+/// same process needs no other allocation, because such a read takes only a few microseconds. The
+/// accessors are inlinable, because `DqliteClient` calls them for every cell.
 ///
 /// @unchecked: only `hasIterator` changes after the initializer, and a program may create only one iterator.
+@usableFromInline
 package struct RowMemory: @unchecked Sendable {
-    private struct Header {
-        let columns: DqliteColumns
-        let columnCount: Int
+    @usableFromInline
+    struct Header {
+        @usableFromInline let columns: DqliteColumns
+        @usableFromInline let columnCount: Int
         /// The encoding of a received part, or `nil` for rows that a `CellRowsWriter` has written.
-        let encoding: WireEncoding?
+        @usableFromInline let encoding: WireEncoding?
         /// A received part, or `nil` if the rows follow this header.
-        let part: ByteBuffer?
+        @usableFromInline let part: ByteBuffer?
         /// The size of the rows that follow this header, in bytes.
-        let size: Int
+        @usableFromInline let size: Int
         /// Whether the program has begun to read the rows that follow this header.
-        var hasIterator = false
+        @usableFromInline var hasIterator = false
     }
 
-    private let buffer: ManagedBuffer<Header, UInt64>
+    @usableFromInline let buffer: ManagedBuffer<Header, UInt64>
 
     /// Copies rows that a `CellRowsWriter` has written.
     package init(columns: DqliteColumns, rows: UnsafeRawBufferPointer) {
@@ -35,7 +38,7 @@ package struct RowMemory: @unchecked Sendable {
     }
 
     /// Creates the memory of a part that a connection has received.
-    init(columns: DqliteColumns, part: ByteBuffer, encoding: WireEncoding) {
+    package init(columns: DqliteColumns, part: ByteBuffer, encoding: WireEncoding) {
         self.buffer = ManagedBuffer.create(minimumCapacity: 0) { _ in
             Header(columns: columns, columnCount: columns.count, encoding: encoding, part: part, size: 0)
         }
@@ -47,13 +50,18 @@ package struct RowMemory: @unchecked Sendable {
     /// Restores the memory from its ``object``.
     package init(object: AnyObject) { self.buffer = unsafeDowncast(object, to: ManagedBuffer<Header, UInt64>.self) }
 
-    var columns: DqliteColumns { self.buffer.withUnsafeMutablePointerToHeader { $0.pointee.columns } }
-    var columnCount: Int { self.buffer.withUnsafeMutablePointerToHeader { $0.pointee.columnCount } }
-    var encoding: WireEncoding? { self.buffer.withUnsafeMutablePointerToHeader { $0.pointee.encoding } }
+    @inlinable
+    package var columns: DqliteColumns { self.buffer.withUnsafeMutablePointerToHeader { $0.pointee.columns } }
+
+    @inlinable
+    package var columnCount: Int { self.buffer.withUnsafeMutablePointerToHeader { $0.pointee.columnCount } }
+
+    @inlinable
+    package var encoding: WireEncoding? { self.buffer.withUnsafeMutablePointerToHeader { $0.pointee.encoding } }
 
     /// Calls `body` with all bytes.
-    @inline(__always)
-    func withBytes<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+    @inlinable @inline(__always)
+    package func withBytes<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         self.buffer.withUnsafeMutablePointers { header, words in
             if header.pointee.part != nil { return header.pointee.part!.withUnsafeReadableBytes(body) }
             return body(UnsafeRawBufferPointer(start: words, count: header.pointee.size))
@@ -61,45 +69,38 @@ package struct RowMemory: @unchecked Sendable {
     }
 
     /// The address of the rows that a `CellRowsWriter` has written. It is valid as long as this memory exists.
-    var writtenRows: UnsafeRawPointer { self.buffer.withUnsafeMutablePointerToElements { UnsafeRawPointer($0) } }
+    @inlinable
+    package var writtenRows: UnsafeRawPointer {
+        self.buffer.withUnsafeMutablePointerToElements { UnsafeRawPointer($0) }
+    }
 
     /// Calls `body` with the bytes in a range.
-    @inline(__always)
-    func withBytes<Result>(in range: Range<Int>, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+    @inlinable @inline(__always)
+    package func withBytes<Result>(in range: Range<Int>, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         self.withBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 
     /// Returns the bytes in a range. Received bytes are not copied.
-    func slice(_ range: Range<Int>) -> ByteBuffer {
+    package func slice(_ range: Range<Int>) -> ByteBuffer {
         guard let part = self.buffer.withUnsafeMutablePointerToHeader({ $0.pointee.part }) else {
             return self.withBytes(in: range) { ByteBuffer(bytes: $0) }
         }
         return part.getSlice(at: part.readerIndex + range.lowerBound, length: range.count)!
     }
 
-    /// Returns the iterator of a complete result, or `nil` if another one was created before, like ``RowSource``.
-    func makeIterator() -> Iterator? {
+    /// Returns `true` only for the first call, because a program may read the rows only once.
+    @inlinable
+    package func claimIterator() -> Bool {
         self.buffer.withUnsafeMutablePointerToHeader { header in
             defer { header.pointee.hasIterator = true }
-            return header.pointee.hasIterator ? nil : Iterator(memory: self)
+            return !header.pointee.hasIterator
         }
     }
 
-    /// Returns the rows of a complete result, which a `CellRowsWriter` has written.
-    struct Iterator {
-        private let memory: RowMemory
-        /// The offset of the next row.
-        private var offset = 0
-        private let rows: UnsafeRawBufferPointer
-
-        fileprivate init(memory: RowMemory) { (self.memory, self.rows) = (memory, memory.withBytes { $0 }) }
-
-        @inline(__always)
-        mutating func next() -> DqliteRow? {
-            let start = self.offset
-            guard start < self.rows.count, let rows = self.rows.baseAddress else { return nil }
-            self.offset += CellRow(at: rows + start).size
-            return DqliteRow(memory: self.memory, offset: start)
-        }
+    /// Returns the error of a type that needs more columns.
+    package func columnIsMissing<Value>(for type: Value.Type, file: String, line: Int) -> DqliteDecodingError {
+        DqliteDecodingError(
+            .columnCountMismatch, columnName: "", columnIndex: self.columnCount, targetType: "\(type)",
+            valueType: nil, file: file, line: line)
     }
 }

@@ -1,11 +1,11 @@
 #if canImport(FoundationEssentials)
-    import FoundationEssentials
+    package import FoundationEssentials
 #else
-    import Foundation
+    package import Foundation
 #endif
 
 /// A decimal number in its shortest form. `Decimal(string:)` alone would ignore text after the number, and drop digits.
-struct DecimalText: Equatable, Sendable {
+package struct DecimalText: Equatable, Sendable {
     private var isNegative = false
     /// The digits without leading and trailing zeros. Zero has no digits.
     private var digits: Substring = ""
@@ -13,7 +13,7 @@ struct DecimalText: Equatable, Sendable {
     private var exponent = 0
 
     /// Parses a number, or returns `nil` if it is invalid.
-    init?(_ text: String) {
+    package init?(_ text: String) {
         let isNegative = text.hasPrefix("-")
         let parts = text.dropFirst(isNegative || text.hasPrefix("+") ? 1 : 0)
             .split(maxSplits: 1, omittingEmptySubsequences: false) { $0 == "e" || $0 == "E" }
@@ -29,7 +29,7 @@ struct DecimalText: Equatable, Sendable {
     }
 
     /// The number without an exponent.
-    var text: String {
+    package var text: String {
         guard !self.digits.isEmpty else { return "0" }
         let sign = self.isNegative ? "-" : ""
         if self.exponent >= 0 { return "\(sign)\(self.digits)\(String(repeating: "0", count: self.exponent))" }
@@ -38,10 +38,10 @@ struct DecimalText: Equatable, Sendable {
     }
 
     /// Whether SQLite's numbers can tell this one from all others with as many digits.
-    var fitsIntoNumber: Bool { self.digits.count <= 15 || Int64(self.text) != nil }
+    package var fitsIntoNumber: Bool { self.digits.count <= 15 || Int64(self.text) != nil }
 
     /// The number, or `nil` if a `Decimal` cannot represent it exactly.
-    var decimal: Decimal? {
+    package var decimal: Decimal? {
         guard !self.digits.isEmpty else { return 0 }
         // The exponent of a `Decimal` is at most 127, so the significand must contain further zeros.
         let zeros = max(0, self.exponent - 127)

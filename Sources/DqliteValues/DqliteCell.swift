@@ -2,7 +2,8 @@ public import NIOCore
 
 /// A value of a row, with its column. TEXT and BLOB values share the memory of the result.
 public struct DqliteCell: Sendable {
-    enum Content: Sendable {
+    @usableFromInline
+    package enum Content: Sendable {
         case null
         case integer(Int64)
         case real(Double)
@@ -11,17 +12,18 @@ public struct DqliteCell: Sendable {
         case blob(Range<Int>)
     }
 
-    let row: DqliteRow
-    let content: Content
+    @usableFromInline package let memory: RowMemory
+    @usableFromInline package let content: Content
     /// The source location of the code that decodes the value, for errors.
-    let file: String
-    let line: Int
+    @usableFromInline package let file: String
+    @usableFromInline package let line: Int
 
     /// The index of the column, starting at zero.
     public let columnIndex: Int
 
-    init(row: DqliteRow, columnIndex: Int, content: Content, file: String, line: Int) {
-        self.row = row
+    @inlinable
+    package init(memory: RowMemory, columnIndex: Int, content: Content, file: String, line: Int) {
+        self.memory = memory
         self.columnIndex = columnIndex
         self.content = content
         self.file = file
@@ -29,12 +31,13 @@ public struct DqliteCell: Sendable {
     }
 
     /// The name of the column.
-    public var columnName: String { self.exists ? self.row.columns.names[self.columnIndex] : "" }
+    public var columnName: String { self.exists ? self.memory.columns.names[self.columnIndex] : "" }
 
     /// Whether the row has this column.
-    private var exists: Bool { self.row.indices.contains(self.columnIndex) }
+    private var exists: Bool { (0..<self.memory.columnCount).contains(self.columnIndex) }
 
     /// The storage class of the value.
+    @inlinable
     public var dataType: DqliteDataType {
         switch self.content {
         case .null: .null
@@ -49,7 +52,7 @@ public struct DqliteCell: Sendable {
     /// not copied.
     public var bytes: ByteBuffer? {
         switch self.content {
-        case .text(let range), .blob(let range): self.row.memory.slice(range)
+        case .text(let range), .blob(let range): self.memory.slice(range)
         case .null, .integer, .real: nil
         }
     }
@@ -60,10 +63,10 @@ public struct DqliteCell: Sendable {
     public func decode<Value: DqliteDecodable>(
         _: Value.Type = Value.self, file: String = #fileID, line: Int = #line
     ) throws(DqliteDecodingError) -> Value {
-        guard self.exists else { throw self.row.columnIsMissing(for: Value.self, file: file, line: line) }
+        guard self.exists else { throw self.memory.columnIsMissing(for: Value.self, file: file, line: line) }
         return try Value.decode(
             from: DqliteCell(
-                row: self.row, columnIndex: self.columnIndex, content: self.content, file: file, line: line))
+                memory: self.memory, columnIndex: self.columnIndex, content: self.content, file: file, line: line))
     }
 
     /// Returns an error that says that this cell does not contain a value of `type`.
