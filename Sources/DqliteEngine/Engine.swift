@@ -1,3 +1,4 @@
+internal import CReplicaPager
 public import DqliteProtocol
 public import DqliteRaft
 internal import DqliteThreads
@@ -48,7 +49,7 @@ public final class Engine: Sendable {
         var term: Term?
         var isRecovering = true
         /// The oldest index at which the engine knows which databases existed.
-        var recoveredIndex = LogIndex.zero
+        var oldestKnownIndex = LogIndex.zero
         /// The start of each snapshot that is being sent.
         var copyStarts: [LogIndex] = []
         /// Why the engine was closed, or `nil` if it is open.
@@ -169,7 +170,7 @@ public final class Engine: Sendable {
                 if applied < position.intent { return (name, position) }
             }
             state.isRecovering = false
-            state.recoveredIndex = state.appliedIndex
+            state.oldestKnownIndex = state.appliedIndex
             return nil
         }
         guard let (name, position) = unfinished else { return }
@@ -180,9 +181,12 @@ public final class Engine: Sendable {
                 + "does not have all of them")
     }
 
+    /// Whether ``finishRecovery()`` has succeeded.
+    package var hasRecovered: Bool { self.state.withLock { !$0.isRecovering } }
+
     /// Calls ``finishRecovery()`` unless it was called before.
     public func finishRecoveryOnce() throws(EngineError) {
-        if self.state.withLock({ $0.isRecovering }) { try self.finishRecovery() }
+        if !self.hasRecovered { try self.finishRecovery() }
     }
 
     /// Tells the log which entries it may remove, because no database file needs them anymore.
@@ -282,6 +286,7 @@ public final class Engine: Sendable {
 
     /// Releases log entries after a checkpoint of a database, and removes the file if the database was deleted.
     private func checkpointed(_ key: DatabaseKey) {
+        if self.configuration.time == nil { rp_memory_trim() }
         self.releaseEntries()
         self.state.withLock { state in
             guard state.closeReason == nil else { return }

@@ -27,6 +27,10 @@ struct sqlite3;
 /// - limit: The maximum size of all accounts together, in bytes. Accounts of up to 4 MiB can grow beyond it.
 bool rp_memory_install(int64_t limit);
 
+/// Lets the allocator of the C library return its free memory to the system, unless it has done so in the last few
+/// seconds. May take some milliseconds.
+void rp_memory_trim(void);
+
 /// The memory that SQLite has allocated for one connection.
 typedef struct rp_account rp_account;
 

@@ -47,7 +47,7 @@ extension Engine {
         for (key, progress) in unneeded where state.databases[key] == nil {
             guard access("\(self.directory)/\(key)", F_OK) != 0, errno == ENOENT else { continue }
             state.checkpoints[key] = nil
-            state.recoveredIndex = max(state.recoveredIndex, progress.intent)
+            state.oldestKnownIndex = max(state.oldestKnownIndex, progress.intent)
         }
     }
 

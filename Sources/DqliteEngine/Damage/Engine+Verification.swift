@@ -51,7 +51,7 @@ extension Engine {
     package func digests(at index: LogIndex) -> [DatabaseKey: UInt64]? {
         let damage = self.damage
         return self.state.withLock { state in
-            guard !state.isRecovering, state.closeReason == nil, index >= state.recoveredIndex else { return nil }
+            guard !state.isRecovering, state.closeReason == nil, index >= state.oldestKnownIndex else { return nil }
             var digests: [DatabaseKey: UInt64] = [:]
             for key in state.keys where damage[key] == nil {
                 var digest: UInt64?
