@@ -58,6 +58,29 @@ struct WorkerPoolTests {
         #expect(pool.waitUntilStopped(atMost: .seconds(30)))
     }
 
+    @Test("the threads of a burst end although jobs keep coming")
+    func threadsEndUnderSteadyLoad() {
+        let pool = WorkerPool(maximumThreads: 32, maximumWaiting: 100, idleLimit: .milliseconds(300))
+        #expect(pool.start())
+        let (gate, done) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+        let blocked = Work {
+            done.signal()
+            gate.wait()
+        }
+        for _ in 0..<32 { _ = pool.submit(blocked, isOptional: true) }
+        for _ in 0..<32 { done.wait() }
+        #expect(pool.threads == 32)
+        for _ in 0..<32 { gate.signal() }
+        let limit = ContinuousClock.now + .seconds(30)
+        while pool.threads > 4, ContinuousClock.now < limit {
+            _ = pool.submit(Work { done.signal() }, isOptional: true)
+            done.wait()
+        }
+        #expect(pool.threads <= 4)
+        pool.stop()
+        #expect(pool.waitUntilStopped(atMost: .seconds(30)))
+    }
+
     final class Target: AlarmTarget {
         let times = Mutex<[Instant]>([])
         let rang = DispatchSemaphore(value: 0)

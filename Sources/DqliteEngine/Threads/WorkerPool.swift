@@ -26,8 +26,8 @@ enum JobKind: Sendable {
     case query
 }
 
-/// Runs jobs on threads. The pool starts a thread when none is idle, up to a limit, and ends threads that have been
-/// idle for a while.
+/// Runs jobs on threads. The pool starts a thread when none is idle, up to a limit, and ends the threads that it has
+/// not needed for a while.
 ///
 /// Clients share the threads; see ``FairQueue``. Jobs without an owner run first, in the order in which they were
 /// submitted.
@@ -54,6 +54,8 @@ final class WorkerPool: @unchecked Sendable {
     private var idleCount = 0
     /// The number of idle threads that were woken for a job and have not taken it yet.
     private var wokenCount = 0
+    /// The last time at which a job found no idle thread.
+    private var lastShortage = Instant.now
     private var isStopping = false
 
     /// - Parameters:
@@ -241,6 +243,7 @@ final class WorkerPool: @unchecked Sendable {
     }
 
     private func startWorkerIfAllowed() {
+        self.lastShortage = .now
         guard self.threadCount - self.longQueries.total < self.maximumThreads else { return }
         self.threadCount += 1
         if !self.startWorker() { self.threadCount -= 1 }
@@ -255,6 +258,8 @@ final class WorkerPool: @unchecked Sendable {
             // If jobs are still waiting, their clients already use their share of the threads. Those threads run the
             // jobs later, so this thread may wait or end.
             if self.isStopping { break }
+            // Idle threads are woken in turn, so under steady load, none of them would ever wait long enough to end.
+            if self.idleCount > self.wokenCount, Instant.now - self.lastShortage > self.idleLimit { break }
             self.idleCount += 1
             let isWoken = self.condition.wait(atMost: self.idleLimit)
             self.idleCount -= 1
