@@ -48,7 +48,7 @@ extension Database {
     /// The usual pause after a checkpoint that made no progress.
     private static let pause = Duration.milliseconds(100)
 
-    /// The time after which the database tries again to free frames that its file contains.
+    /// The time after which the database repeats a failed checkpoint, or tries again to free saved frames.
     private static let cleanupDelay = Duration.seconds(1)
 
     /// Lets the engine release entries soon, and try again to remove the file of a deleted database.
@@ -104,6 +104,10 @@ extension Database {
             if state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken {
                 // No entry may follow, so come back for the frames that open snapshots keep.
                 state.checkpoint.idleDeadline = statistics.hasFrames ? now + Self.cleanupDelay : nil
+            }
+            // No entry may follow a failure either, and the node is reported as failing until an attempt succeeds.
+            if state.checkpoint.isFailing, let deadline = state.checkpoint.idleDeadline {
+                state.checkpoint.idleDeadline = min(deadline, now + Self.cleanupDelay)
             }
             if Int(statistics.overlay_frames) > 2 * statistics.unsavedFrames || statistics.retired_frames > 0 {
                 state.checkpoint.wantsRebuild = true

@@ -239,6 +239,16 @@ import Testing
         #expect(try self.count(try self.restart(node, killed: true)) == 2)
     }
 
+    @Test("a failed checkpoint is repeated soon, although no entry follows")
+    func failedCheckpointWithoutWrites() throws {
+        let (node, client) = try self.node { ($0.checkpointPages, $0.checkpointIdleLimit) = (16, .seconds(3600)) }
+        node.files.faults.writesToFailure = 0
+        try client.exec("INSERT INTO t VALUES (2, zeroblob(80000))")
+        #expect(node.reports.wait { !$0.checkpointFailures.isEmpty })
+        node.files.faults.writesToFailure = nil
+        #expect(node.files.waitForCheckpoint(of: Self.database, at: try #require(node.log?.status.lastIndex)))
+    }
+
     @Test("after a failed sync of a database file, the node does not write to the file until recovery repairs it")
     func failedFileSync() throws {
         let (node, client) = try self.node { $0.checkpointPages = 8 }
