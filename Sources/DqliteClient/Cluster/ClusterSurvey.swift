@@ -145,10 +145,18 @@ struct ClusterSurvey: Sendable {
             return "The leader at \(leader.address) does not respond. If it has failed, the others notice that within "
                 + "seconds. Otherwise, use an address at which it can be reached from here."
         }
-        let full = voters.filter { $0.health == .failing && $0.problem?.contains("cannot grow") == true }.map(\.address)
-        guard full.isEmpty else {
-            return "The cluster serves no clients. Free some disk space on \(full.joined(separator: " and ")). "
-                + #"See "A disk is full" in docs/operations.md."#
+        func failing(_ text: String) -> String? {
+            let members = voters.filter { $0.health == .failing && $0.problem?.contains(text) == true }
+            return members.isEmpty ? nil : members.map(\.address).joined(separator: " and ")
+        }
+        // These voters still vote and have all their data, so they need no recovery.
+        let manual = #"See "A disk is full" in docs/operations.md."#
+        if let full = failing("cannot grow") {
+            return "The cluster serves no clients. Free some disk space on \(full). \(manual)"
+        }
+        if let stuck = failing("cannot apply entries") ?? failing("cannot write a checkpoint") {
+            return "The cluster serves no clients. Free disk space or memory on \(stuck), and delete no data of a "
+                + "node. \(manual)"
         }
         let able = voters.count { $0.health != .down && $0.health != .failing }
         let missing = voters.count / 2 + 1 - able

@@ -81,7 +81,9 @@ extension DqliteClusterStatus {
                 lines.append("\(member.address) has failed to save a backup: \(error).")
             }
         }
-        lines += ["Databases: \(names.isEmpty ? "none" : names)", self.summary]
+        // A node lists no databases until it has applied its log.
+        if names.isEmpty { names = self.leader == nil ? "not known" : "none" }
+        lines += ["Databases: \(names)", self.summary]
         return Terminal.table(header + (hasBackups ? ["BACKUP"] : []), rows) + "\n"
             + lines.map { Terminal.safe($0) + "\n" }.joined()
     }
