@@ -137,7 +137,7 @@ static void store_header(WalIndexHdr *live, const WalIndexHdr *header) {
 
 // Writes both copies of the header, like walIndexWriteHdr(). iChange increases with every header for as long as the
 // view exists. It tells connections that their cached pages are stale, even if mxFrame and nPage are the same as before
-// a reset. It can wrap around, so a salt counts the resets.
+// a reset. It can wrap around, so a salt counts the resets. It begins just below its end, so that every test wraps it.
 //
 // Readers need no lock. A reader that finds two different copies of the header requests the WRITE lock, gets
 // SQLITE_BUSY, and tries again. No connection may hold the WRITE lock.
@@ -146,7 +146,7 @@ void rp_wal_index_publish(rp_wal_index *index, uint32_t mxFrame, uint32_t nPage)
     WalIndexHdr *live = live_header(index);
     WalIndexHdr next = *live;
     next.iVersion = WALINDEX_MAX_VERSION;
-    next.iChange = live->iChange + 1;
+    next.iChange = live->isInit ? live->iChange + 1 : UINT32_MAX - 16;
     next.isInit = 1;
     next.bigEndCksum = *(const uint8_t *)&one == 0;
     next.szPage = RP_PAGE_SIZE;

@@ -8,7 +8,7 @@ extension Engine {
     /// applied.
     public func lead(in term: Term) {
         // Do this first, so that no write of an earlier term runs on an overlay of this one.
-        self.parts.writeSessions.withLock { $0 = WriteSessions(term: term) }
+        self.parts.writeSessions.withLock { $0 = WriteSessions(term: term, count: self.configuration.sessionsPerTerm) }
         let databases = self.state.withLock { state in
             state.term = term
             return state.databasesByName

@@ -154,6 +154,10 @@ public struct EngineConfiguration: Sendable {
 
     /// The memory for the receipts of exactly-once writes, and also that for their large results, in bytes.
     package var maximumReceiptMemory = 16 << 20
+    /// The number of exactly-once sessions that can begin in a term. Tests lower it.
+    package var sessionsPerTerm = WriteSessions.maximumCount
+    /// Asks Raft to end a term that has no numbers for sessions left. It must not block.
+    package var endTerm: @Sendable (Term) -> Void = { _ in }
 
     /// Returns the number of free bytes on the disk of a directory, or `nil` if it is not known. Tests replace it.
     package var freeSpace: @Sendable (String) -> Int? = Engine.freeSpace(in:)

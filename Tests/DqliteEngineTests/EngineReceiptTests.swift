@@ -179,14 +179,29 @@ import Testing
         #expect(store.find(write, in: DatabaseKey("a"), after: LogIndex(10)) == .absent)
     }
 
-    @Test func endedSessionsNeverOpenAgain() {
+    @Test func endedSessionsNeverOpenAgain() throws {
         var sessions = WriteSessions(term: Term(3))
-        let numbers = (0..<WriteSessions.maximumEnded + 2).compactMap { _ in sessions.begin() }
-        #expect(numbers.allSatisfy { WriteSessions.term(of: $0) == Term(3) && sessions.isOpen($0) })
-        for number in numbers.dropLast() { sessions.end(number) }
-        #expect(!numbers.dropLast().contains { sessions.isOpen($0) })
-        let next = sessions.begin() ?? 0
-        #expect(sessions.isOpen(next) && !numbers.contains(next))
+        var ended: [UInt64] = []
+        for _ in 0..<10 {
+            let numbers = (0..<WriteSessions.maximumEnded + 2).compactMap { _ in sessions.begin() }
+            #expect(numbers.allSatisfy { sessions.isOpen($0) && $0 > ended.last ?? 0 })
+            for number in numbers.dropLast() { sessions.end(number) }
+            ended += numbers.dropLast()
+        }
+        #expect(!ended.contains { sessions.isOpen($0) })
+    }
+
+    @Test(arguments: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10] as [UInt64])
+    func sessionsKnowTheirTermAfterItsBitsWrapAround(round: UInt64) throws {
+        var numbers: Set<UInt64> = []
+        for term in (round << 24 + (1 << 24) - 2)...(round << 24 + (1 << 24) + 2) {
+            var sessions = WriteSessions(term: Term(term))
+            let first = sessions.begin()
+            let number = try #require(first)
+            #expect(number != 0 && numbers.insert(number).inserted && sessions.isOpen(number))
+            #expect([0, 1, 1_000_000].allSatisfy { WriteSessions.hasBegun(number, by: Term(term + $0)) })
+            #expect(![1, 1_000_000].contains { WriteSessions.hasBegun(number, by: Term(term - $0)) })
+        }
     }
 
     @Test func handoverLetsShortTransactionFinish() throws {

@@ -58,6 +58,17 @@ struct EngineSteadyLoadTests {
         #expect(database.pager.statistics.page_buffers == 0)
     }
 
+    @Test("a database remembers the digests of at least 1,024 and at most 2,048 entries")
+    func onlyRecentDigestsAreKept() {
+        var history = DigestHistory()
+        for index in 1...20_480 as ClosedRange<UInt64> {
+            history.append((2 * index + 1, isBlank: false), at: LogIndex(index))
+            guard index > 2048, (index + 1) % 1024 < 3 else { continue }
+            #expect(history.digest(at: LogIndex(index - 1023)) == 2 * (index - 1023) + 1)
+            #expect(history.digest(at: LogIndex(index - 2048)) == nil)
+        }
+    }
+
     @Test("the engine forgets deleted databases, but not while a snapshot needs them")
     func deletedDatabasesAreForgotten() throws {
         let engine = try TestEngine { $0.checkpointIdleLimit = .milliseconds(1) }

@@ -47,6 +47,13 @@ struct UnsettledWrites {
 
 /// Records exactly-once writes, and finds their outcomes (rule 35).
 extension Database {
+    /// Returns the number of a new session, or `nil` if this node is not the leader, or needs a new term first.
+    func beginWriteSession() -> UInt64? {
+        let (number, term) = self.parts.writeSessions.withLock { ($0.begin(), $0.term) }
+        if number == nil, let term { self.parts.configuration.endTerm(term) }
+        return number
+    }
+
     /// Returns `true` if a write may run in the lane. Always call ``endWrite(_:generation:)`` before the slice ends.
     func beginWrite(_ write: WriteID) -> Bool {
         // `resolve` does these two steps in the opposite order, so at least one of both notices the other.
@@ -77,7 +84,7 @@ extension Database {
         self.parts.writeSessions.withLock { $0.end(write.session) }
         try self.state.withLock { state throws(EngineError) in
             // The leader of a later term has applied everything that can be committed (rule 7), even if it was deposed.
-            guard let term = state.term, term >= WriteSessions.term(of: write.session) else {
+            guard let term = state.term, WriteSessions.hasBegun(write.session, by: term) else {
                 throw EngineError(code: FailureCode.notLeader, message: "not leader")
             }
             let mayCommit = state.hasOverlay || state.inFlight > 0

@@ -13,10 +13,12 @@ package struct WriteID: Hashable, Sendable {
 
 /// The exactly-once sessions whose writes this leader accepts (rule 35).
 ///
-/// The number of a session consists of the leader's term and a counter. It is therefore unique, and an open session
-/// needs no memory.
+/// The number of a session consists of the low 24 bits of the leader's term, and a counter. It is therefore unique
+/// among the last 16 million terms, and an open session needs no memory.
 struct WriteSessions {
     private static let counterBits: UInt64 = 40
+    /// The number of sessions that fit into a term.
+    static let maximumCount: UInt64 = 1 << Self.counterBits - 2
     /// The number of ended sessions at which all other sessions end too, so that the list can be emptied.
     static let maximumEnded = 1 << 16
 
@@ -24,18 +26,21 @@ struct WriteSessions {
     private var valid: Range<UInt64> = 0..<0
     private var limit: UInt64 = 0
     private var ended: Set<UInt64> = []
+    /// The term of this leader, or `nil` if the node is not the leader.
+    private(set) var term: Term?
 
     init() {}
 
-    init(term: Term) {
-        guard term.rawValue < UInt64.max >> Self.counterBits else { return }
+    init(term: Term, count: UInt64 = Self.maximumCount) {
         let first = term.rawValue << Self.counterBits + 1
-        self.valid = first..<first
-        self.limit = (term.rawValue + 1) << Self.counterBits
+        (self.term, self.valid, self.limit) = (term, first..<first, first + count)
     }
 
-    /// Returns the term in which a session began.
-    static func term(of session: UInt64) -> Term { Term(session >> Self.counterBits) }
+    /// Returns `true` if a session began in `term`, or in one of the 8 million terms before it.
+    static func hasBegun(_ session: UInt64, by term: Term) -> Bool {
+        let began = session >> Self.counterBits
+        return Int64(bitPattern: (term.rawValue &- began) << Self.counterBits) >= 0
+    }
 
     /// Returns the number of a new session, or `nil` if there are no numbers left.
     mutating func begin() -> UInt64? {

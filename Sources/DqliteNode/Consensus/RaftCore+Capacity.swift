@@ -34,7 +34,7 @@ extension RaftCore {
         self.raft.capacity.logIsFull = isBlocked || log.failure != nil
         self.raft.capacity.files = files
         if let failure = log.failure {
-            // A follower rejects nothing, because the leader sends no more than fits.
+            // A follower rejects nothing, because the leader sends only entries that fit.
             guard log.room < self.settings.fullSpace, !self.shortages.log.exists else { return }
             self.cannotGrow(by: self.settings.fullSpace, because: failure)
         } else if !self.storage.isStalled, self.shortages.log.end() {

@@ -76,6 +76,14 @@ extension RaftCore {
         self.actions.pausesWrites = true
     }
 
+    /// Ends a term in which this node is the leader. If no other voter takes over, the next call causes an election.
+    mutating func end(_ term: Term) {
+        guard self.raft.role == .leader, self.raft.term == term, self.transfer == nil else { return }
+        if self.endingTerm != term { self.beginTransfer(to: nil) { _ in } }
+        self.endingTerm = term
+        if self.transfer == nil { self.raft.resign() }
+    }
+
     /// Continues a leadership transfer after the engine has finished its transactions, or has failed to do so in time.
     mutating func quiesced(_ isQuiet: Bool, now: MonotonicInstant) {
         guard let transfer = self.transfer, !transfer.hasStarted else { return }

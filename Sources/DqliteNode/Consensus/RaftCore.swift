@@ -60,6 +60,8 @@ package struct RaftCore: Sendable {
         case release(LogIndex)
         /// The disk has no space for something other than the log.
         case diskIsFull
+        /// The engine needs a later term than this one.
+        case endTerm(Term)
         /// Requests a read index. The closure receives `nil` if this node is not the leader.
         case read(@Sendable (LogIndex?) -> Void)
         /// The same for the readers of a member, which may be this node. The lease saves the round of heartbeats.
@@ -182,6 +184,8 @@ package struct RaftCore: Sendable {
     /// promotion.
     var change: (index: LogIndex?, term: Term, done: Done)?
     var transfer: Transfer?
+    /// The last term that this leader has tried to end with a transfer.
+    var endingTerm: Term?
     var offers = SnapshotOffers()
     private var view = ClusterView()
     /// The index of the last configuration that was returned in a ``Work``.
@@ -247,6 +251,7 @@ package struct RaftCore: Sendable {
             self.released = max(self.released, index)
             self.mayTruncate = true
         case .diskIsFull: self.truncateBecauseFull()
+        case .endTerm(let term): self.end(term)
         case .read(let completion): self.read(completion)
         case .readers(let node, let completion): self.read(for: node, now: now, completion)
         case .change(.member(let change), let done): self.begin(change, done)

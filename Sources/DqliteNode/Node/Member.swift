@@ -152,6 +152,7 @@ final class Member: Sendable {
             driver.map { $0.view.configuration.version >= .parts } ?? false
         }
         configuration.lacksSpace = { [weak driver = self.driver] in driver?.append(.diskIsFull) }
+        configuration.endTerm = { [weak driver = self.driver] in driver?.append(.endTerm($0)) }
         configuration.shortageOnOthers = { [weak self] in self?.shortageOnOthers(of: $0) }
         configuration.progressed = LargeWriteLog(logger: self.logger).progressed
         #if PlantedDefects
