@@ -212,6 +212,7 @@ extension Defect {
         plan.storage.step = .microseconds(50)...(.microseconds(500))
         (plan.checkpointInterval, plan.checkpointPages) = (.milliseconds(700), 8)
         (plan.memberTimeout, plan.log.segmentSize) = (.milliseconds(100), 8 << 10)
+        plan.applyDelay = .zero...(.milliseconds(8))
         (plan.crashes.interval, plan.crashes.leaderCrashes, plan.crashes.massCrashes) = (.seconds(1), 0, 0)
         plan.crashes.downtime = .milliseconds(400)...(.seconds(1))
         return plan

@@ -173,6 +173,7 @@ final class Node: @unchecked Sendable {
         let rest = max(.zero, deadline - self.instant)
         self.after(self.host.clock.span(of: .microseconds(Int(rest / .microseconds(1))))) {
             if self.timer == deadline { self.timer = nil }
+            self.core.obstacle = self.database.obstacle
             self.core.advance(to: self.instant)
         }
     }
@@ -204,6 +205,7 @@ final class Node: @unchecked Sendable {
         while self.isAlive, !self.cluster.checks.hasViolation {
             self.connections?.run()
             self.handle(.applied(self.database.applied))
+            self.core.note(self.storage.log.space, forFiles: self.database.space?.available)
             let work = self.core.nextWork(now: self.instant)
             if let work { self.perform(work) }
             let hasStepped = self.pumpStorage()
@@ -275,6 +277,9 @@ final class Node: @unchecked Sendable {
             // Run the connections after each tick, because their timeouts may have passed.
             self.connections?.hasWork = true
             self.freshness.tick(applied: self.database.applied, leader: self.leaderToAsk)
+            // The log has a disk of its own, so it claims nothing of the databases' space.
+            self.database.space?.update(logClaim: 0, onOthers: actions.spaceOnOthers)
+            self.storage.log.retryAllocation()
         }
     }
 

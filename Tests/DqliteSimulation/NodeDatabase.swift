@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteNode
 import DqliteRaft
 
@@ -9,6 +10,10 @@ protocol NodeDatabase: AnyObject {
     var applied: LogIndex { get }
     /// Whether the database can be read. All entries whose pages the file may contain must be applied first (rule 22).
     var isOpen: Bool { get }
+    /// The account of the disk's free space, or `nil` if the database keeps none.
+    var space: SpaceLedger? { get }
+    /// The reason why the next entry waits, or `nil` if it does not.
+    var obstacle: String? { get }
 
     /// Starts periodic work.
     func run()
@@ -51,4 +56,9 @@ protocol NodeDatabase: AnyObject {
     func checkAtEnd()
     /// Handles the end of the process.
     func end()
+}
+
+extension NodeDatabase {
+    var space: SpaceLedger? { nil }
+    var obstacle: String? { nil }
 }

@@ -100,6 +100,10 @@ package struct Plan: Sendable {
     package var checkpointPages = 64
     /// Whether the real engine keeps only a few pages in memory, and reads the others from its file.
     package var readsFiles = false
+    /// The number of pages of a database in memory above which writes and entries wait for a checkpoint.
+    package var memoryPages: Int?
+    /// The number of exactly-once sessions after which a leader needs a new term.
+    package var sessionsPerTerm: UInt64?
     /// How long a client waits before its next request.
     package var thinkTime: ClosedRange<VirtualTime> = .milliseconds(1)...(.milliseconds(80))
     /// How long a message between a client and a node takes.
@@ -140,6 +144,8 @@ package struct Plan: Sendable {
         var settings = RaftCore.Settings(raft: raft, commitTimeout: self.commitTimeout)
         settings.memberTimeout = self.memberTimeout
         settings.trailingEntries = self.trailingEntries
+        settings.lowSpace = self.log.segmentSize / 2
+        if self.usesEngine { settings.deletionReserve = self.log.deletionReserve }
         return settings
     }
 
@@ -258,6 +264,8 @@ extension Plan {
         self.tenants = random.pick([0, 2, 2, 3])
         self.tenantPause = .milliseconds(1)...(.milliseconds(random.pick([100, 400, 1000])))
         if self.storage.damageInterval != nil, random.once(in: 3) { self.damageMajority() }
+        self.memoryPages = random.pick([nil, nil, 128])
+        self.sessionsPerTerm = random.pick([nil, nil, nil, 100])
     }
 
     /// Lets the databases of all voters but one be damaged at the same time. The cluster can repair that only if all
@@ -316,6 +324,7 @@ extension Plan {
         self.crashes.pauseInterval = nil
         self.transferInterval = nil
         self.changeInterval = nil
+        self.sessionsPerTerm = nil
         self.slowApplyDelay = self.applyDelay
     }
 }

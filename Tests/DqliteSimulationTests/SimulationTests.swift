@@ -110,6 +110,21 @@ import Testing
         }
     }
 
+    @Test(arguments: [1, 3])
+    func leadersEndTermsThatHaveNoSessionNumbersLeft(voters: Int) async {
+        let result = await onOwnThread {
+            var plan = Plan()
+            plan.disableFaults()
+            (plan.voters, plan.extraNodes, plan.tenants, plan.duration) = (voters, 0, 0, .seconds(8))
+            plan.sessionsPerTerm = 3
+            var trial = Trial(seed: 1, plan: plan.withEngine())
+            return trial.run()
+        }
+        #expect(result.violation == nil, "\(result.nodes.joined(separator: "\n"))")
+        // Nothing else causes an election in this plan.
+        #expect(result.counts["elections", default: 0] > 10, "\(result.counts)")
+    }
+
     @Test func entriesStayOnTwoDisksWhileTwoNodesAreDamaged() async {
         let result = await onOwnThread {
             var plan = Plan()

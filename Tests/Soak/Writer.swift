@@ -25,7 +25,7 @@ struct Writer {
             self.run.tally.acknowledge(step: step, of: self.number, after: latency)
             self.run.tally.record(probe == nil ? .write : .transaction, by: self.number, latency: latency)
             due += interval
-            // Make up for delays, but at no more than twice the usual rate.
+            // Make up for delays, at up to twice the usual rate.
             if interval > .zero { try await Task.sleep(until: max(due, start + interval / 2)) }
         }
     }

@@ -24,6 +24,15 @@ extension EngineDatabase {
         }
     }
 
+    /// Checks that a checkpoint which reaches the intent leaves exactly the committed pages in the file (rule 22).
+    func checkFile(_ name: String, afterCheckpointAt index: LogIndex) {
+        guard !self.isClosed, !self.host.isDamaged, index >= self.storage.log.checkpoint(of: name).intent,
+            let expected = self.cluster.checks.files?[name].hash(after: index),
+            let content = try? self.host.files.content(of: name), CommittedFile.hash(of: content) != expected
+        else { return }
+        self.cluster.checks.report("node \(self.number) has wrong pages in the file \(name) at checkpoint \(index)")
+    }
+
     /// Returns all pages of a database's committed view.
     private func content(of name: String) -> [UInt8]? {
         guard let engine = self.engine else { return nil }

@@ -33,6 +33,7 @@ extension EngineDatabase: Replicator {
     func endCheckpoint(
         of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64
     ) throws(ReplicationFailure) {
+        self.checkFile(database, afterCheckpointAt: index)
         try self.saveCheckpoint(of: database) { $0.end(at: index, needsFile: needsFile, digest: digest) }
     }
 

@@ -19,6 +19,8 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     private var generation = 0
     private var applier: Applier!
     private var isApplying = false
+    /// The entries that the engine could not apply when it was opened.
+    private var postponedRedo: ClosedRange<LogIndex>?
 
     /// The engine's scheduled jobs, by number.
     private var jobs: [Int: () -> Void] = [:]
@@ -33,8 +35,8 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
     private var hasFailed = false
     /// The damage that the engine has found and Raft does not know yet.
     private var damage: String?
-    /// Whether the engine has found the disk full, and Raft does not know yet.
-    private var lacksSpace = false
+    /// The engine's requests that Raft does not know yet.
+    private var events: [RaftCore.Event] = []
     private var scan = Engine.Scan()
     /// The index up to which the file no longer needs the log, or `nil` after the node has reported it to Raft.
     var released: LogIndex?
@@ -66,7 +68,9 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         self.applier.use(try self.makeEngine(applied: applied), applied: applied)
     }
 
-    var isOpen: Bool { self.engine.map { self.applied >= $0.recoveryTarget } ?? false }
+    var space: SpaceLedger? { self.engine?.space }
+    var obstacle: String? { self.applier.obstacle }
+    var isOpen: Bool { self.engine?.hasRecovered ?? false }
     var pageSize: Int { 4096 }
     var chunkSize: Int { 4 * 4096 }
     var applied: LogIndex { self.applier.applied }
@@ -87,13 +91,19 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         configuration.checksumDirectory = self.host.directory.checksumDirectory
         configuration.hasOtherCopies = { true }
         if plan.readsFiles { configuration.softMemoryLimit = 4 * self.pageSize }
+        if let pages = plan.memoryPages { configuration.hardMemoryLimit = pages * self.pageSize }
         configuration.batchesInFlight = plan.batchesInFlight
         configuration.pacesBatches = plan.pacesBatches
         if let pages = plan.partPages {
             (configuration.partPages, configuration.memoryPages, configuration.usesParts) = (pages, pages, { true })
         }
         configuration.freeSpace = { [unowned self] _ in self.host.freeSpace }
-        configuration.lacksSpace = { [unowned self] in self.lacksSpace = true }
+        configuration.lacksSpace = { [unowned self] in self.events.append(.diskIsFull) }
+        configuration.endTerm = { [unowned self] term in
+            self.cluster.checks.count("sessions without a number")
+            self.events.append(.endTerm(term))
+        }
+        if let count = plan.sessionsPerTerm { configuration.sessionsPerTerm = count }
         configuration.newSchemaVersion = { [unowned self] in Int32(1 + self.cluster.random.below(1 << 30)) }
         if self.cluster.seed.isMultiple(of: 5) { configuration.maximumIdleDatabases = 1 }
         configuration.checkpointPages = plan.checkpointPages
@@ -118,17 +128,10 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
             case .checkpointRecovered, .fileRemoved, .snapshotClosed: break
             }
         }
+        engine.space.cushion = 2 * self.pageSize
         do {
-            var index = self.storage.log.firstIndex
-            while index <= applied {
-                for entry in try self.storage.log.entries(in: index...applied, maximumSize: 1 << 20) {
-                    try engine.apply(entry)
-                    index = entry.index.next
-                }
-            }
-            // Set the applied index, because the log may no longer have any of these entries.
-            engine.skip(applied)
-            if engine.recoveryTarget <= applied { try engine.finishRecovery() }
+            self.postponedRedo = try self.redo(through: applied, with: engine)
+            if self.postponedRedo == nil, engine.recoveryTarget <= applied { try engine.finishRecovery() }
         } catch {
             self.isClosed = true
             engine.abandon()
@@ -139,21 +142,46 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         return engine
     }
 
+    /// Applies the log's entries up to `last`.
+    ///
+    /// - Returns: The entries that are left because the first of them has to wait, or `nil` if there are none.
+    private func redo(through last: LogIndex, with engine: Engine) throws -> ClosedRange<LogIndex>? {
+        var index = self.storage.log.firstIndex
+        while index <= last {
+            for entry in try self.storage.log.entries(in: index...last, maximumSize: 1 << 20) {
+                guard try engine.attempt(entry) == nil else { return entry.index...last }
+                index = entry.index.next
+            }
+        }
+        // Set the applied index, because the log may no longer have any of these entries.
+        engine.skip(last)
+        return nil
+    }
+
     // MARK: The engine's threads
 
-    /// Scans the file for damage, like a real node, but faster.
     func run() {
+        if let rest = self.postponedRedo {
+            self.cluster.checks.count("postponed redos")
+            self.applier.continueRedo(after: rest.lowerBound.previous)
+            self.node.core.continueRedo(after: rest.lowerBound.previous)
+        }
+        self.scanLater()
+    }
+
+    /// Scans the file for damage, like a real node, but faster.
+    private func scanLater() {
         self.node.after(.milliseconds(100)...(.milliseconds(500))) {
             if self.scan.isComplete { self.scan = Engine.Scan() }
             if let engine = self.engine { self.scan = engine.advanced(self.scan, pages: 8) }
-            self.run()
+            self.scanLater()
         }
     }
 
     func pump() {
         if self.hasFailed { self.node.fail("the engine has failed") }
         if let problem = self.damage.take() { self.node.foundDamage(problem) }
-        if exchange(&self.lacksSpace, with: false) { self.node.handle(.diskIsFull) }
+        for event in exchange(&self.events, with: []) { self.node.handle(event) }
         self.handleCompletedRequests()
         self.handleCompletedCalls()
         guard let engine = self.engine, self.node.isAlive else { return }
@@ -209,7 +237,8 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         let generation = self.generation
         let isSlow = self.cluster.injectsFaults && self.cluster.random.once(in: 50)
         let plan = self.cluster.plan
-        self.node.after(isSlow ? plan.slowApplyDelay : plan.applyDelay) {
+        let delay = isSlow ? plan.slowApplyDelay : plan.applyDelay
+        self.node.after(self.obstacle == nil ? delay : .milliseconds(1)...(.milliseconds(100))) {
             self.isApplying = false
             guard self.generation == generation else { return }
             for _ in 0..<1 + self.cluster.random.below(4) where !self.applier.performNext(mayWait: true) { break }

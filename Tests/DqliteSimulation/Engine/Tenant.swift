@@ -41,6 +41,7 @@ final class Tenant {
     }
 
     private var writesRarely: Bool { self.name == Self.names[0] }
+    private var followsTides: Bool { self.name == Self.names[2] && !self.cluster.seed.isMultiple(of: 2) }
 
     // MARK: Changes
 
@@ -60,36 +61,67 @@ final class Tenant {
 
     private func nextChange() -> Change {
         self.stamp += 1
-        let (stamp, size) = (self.stamp, self.current.map(\.count).max() ?? 0)
+        if self.followsTides { return self.nextChangeOfTide() }
+        let size = self.current.map(\.count).max() ?? 0
         let count = self.writesRarely ? 1 : 1 + self.cluster.random.below(Self.maximumRows)
         switch size == 0 ? self.cluster.random.pick([0, 0, 0, 11, 12]) : self.cluster.random.below(16) {
-        case 0, 1:
-            return Change(
-                name: "grown",
-                kind: .exec(
-                    """
-                    BEGIN IMMEDIATE; CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, stamp INTEGER, body BLOB);
-                    WITH RECURSIVE c (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM c LIMIT \(count))
-                        INSERT OR IGNORE INTO t SELECT id, \(stamp), zeroblob(3000) FROM c;
-                    COMMIT
-                    """)
-            ) { $0 + Rows(repeating: stamp, count: max(0, count - $0.count)) }
-        case 9:
-            let kept = self.cluster.random.below(size) / 2
-            return Change(name: "shrunk", kind: .exec("DELETE FROM t WHERE id > \(kept)")) { Rows($0.prefix(kept)) }
-        case 10 where !self.writesRarely: return Change(name: "vacuumed", kind: .exec("VACUUM"))
-        // This entry has only the first page, which contains the size of the database.
-        case 8, 11: return Change(name: "given a version", kind: .exec("PRAGMA user_version = \(stamp)"))
+        case 0, 1: return self.grow(to: count)
+        case 9: return self.shrink(to: self.cluster.random.below(size) / 2)
+        case 10 where !self.writesRarely: return Self.vacuum
+        case 8, 11: return self.setVersion()
         case 12 where !self.backups.isEmpty, 13 where !self.backups.isEmpty:
             let backup = self.cluster.random.pick(self.backups)
             return Change(name: "replaced", kind: .replace(backup.file)) { _ in backup.rows }
-        case 14, 15: return Change(name: "deleted", kind: .delete) { _ in [] }
+        case 14, 15: return Self.delete
         default:
-            // This entry lacks the first page.
             let first = self.cluster.random.below(max(1, size))
-            let rows = first..<first + 1 + count / 4
-            let sql = "UPDATE t SET stamp = \(stamp) WHERE id - 1 BETWEEN \(first) AND \(rows.upperBound - 1)"
-            return Change(name: "updated", kind: .exec(sql)) { $0.enumerated().map { rows.contains($0) ? stamp : $1 } }
+            return self.update(first..<first + 1 + count / 4)
+        }
+    }
+
+    /// Keeps the database large for a while, and then small. Random changes rarely let a snapshot begin with a file
+    /// that is far too small for a long series of entries.
+    private func nextChangeOfTide() -> Change {
+        switch self.stamp % 24 {
+        case 0: self.grow(to: Self.maximumRows)
+        case 9: self.update(Self.maximumRows - 1..<Self.maximumRows)
+        case 10: self.setVersion()
+        case 11, 12: self.update(0..<12)
+        case 13: self.cluster.random.once(in: 2) ? Self.delete : self.shrink(to: 1)
+        case 14 where self.current != [[]]: Self.vacuum
+        default: Change(name: "left alone", kind: .exec("SELECT 1"))
+        }
+    }
+
+    private static var vacuum: Change { Change(name: "vacuumed", kind: .exec("VACUUM")) }
+    private static var delete: Change { Change(name: "deleted", kind: .delete) { _ in [] } }
+
+    private func grow(to count: Int) -> Change {
+        let sql = """
+            BEGIN IMMEDIATE; CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, stamp INTEGER, body BLOB);
+            WITH RECURSIVE c (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM c LIMIT \(count))
+                INSERT OR IGNORE INTO t SELECT id, \(self.stamp), zeroblob(3000) FROM c;
+            COMMIT
+            """
+        return Change(name: "grown", kind: .exec(sql)) { [stamp = self.stamp] in
+            $0 + Rows(repeating: stamp, count: max(0, count - $0.count))
+        }
+    }
+
+    private func shrink(to count: Int) -> Change {
+        Change(name: "shrunk", kind: .exec("DELETE FROM t WHERE id > \(count)")) { Rows($0.prefix(count)) }
+    }
+
+    /// The entry has only the first page, which contains the size of the database.
+    private func setVersion() -> Change {
+        Change(name: "given a version", kind: .exec("PRAGMA user_version = \(self.stamp)"))
+    }
+
+    /// The entry lacks the first page.
+    private func update(_ rows: Range<Int>) -> Change {
+        let sql = "UPDATE t SET stamp = \(self.stamp) WHERE id > \(rows.lowerBound) AND id <= \(rows.upperBound)"
+        return Change(name: "updated", kind: .exec(sql)) { [stamp = self.stamp] in
+            $0.enumerated().map { rows.contains($0) ? stamp : $1 }
         }
     }
 
