@@ -72,7 +72,7 @@ import Testing
     /// C modules use libraries through headers, so the same rule applies to their includes.
     @Test(arguments: [
         ("CDqliteProtocol", ["protobuf-c/protobuf-c.h"]),
-        ("CReplicaPager", ["sqlite3.h", "cpuid.h"]),
+        ("CReplicaPager", ["sqlite3.h", "cpuid.h", "malloc.h"]),
         ("CSQLFunctions", ["sqlite3.h"]),
     ])
     func includesOnlyAllowedHeaders(module: String, libraries: [String]) throws {
