@@ -24,6 +24,8 @@ import Testing
         "SELECT id FROM e WHERE indexed_at > unixepoch() - 60",
         "SELECT id FROM e WHERE expires < datetime('now')",
         "SELECT id FROM e WHERE ends < CURRENT_TIMESTAMP",
+        "SELECT id FROM e WHERE expires > '2026-01-01'",
+        "SELECT id FROM e WHERE ends < '2026-01-01 12:00'",
         "SELECT id FROM e WHERE strftime('%Y', created) = 2026",
         "SELECT id FROM e WHERE strftime('%w', created) IN (0, 5, 6)",
         "SELECT name FROM e GROUP BY name HAVING count(*) > '5'",
@@ -53,6 +55,7 @@ import Testing
         "SELECT id FROM e WHERE coalesce(:since, 0) = 0 OR created > :since",
         "SELECT id FROM e WHERE length(name) = $2 AND lower(name) = $1",
         "SELECT text FROM page WHERE book = 5",
+        "SELECT id FROM e WHERE created > '2026-01-01' AND name < '2026-01' AND spent = CAST('2026-01' AS INTEGER)",
         // The client adapts these.
         "-- param: x Decimal\nSELECT id FROM e WHERE :x IS NULL OR spent + 10 <= :x",
         "-- param: x Decimal\nSELECT name FROM total WHERE amount = :x",

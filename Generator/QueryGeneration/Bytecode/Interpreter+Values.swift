@@ -59,7 +59,10 @@ extension Interpreter {
             let classes: StorageClasses = instruction.opcode == .real ? .real : .integer
             self.write(p2, Value(classes: classes, isNonZero: isNonZero, origin: .unknown), &state)
         case .writesInteger: self.write(p2, Value(classes: .integer, origin: .unknown), &state)
-        case .string8, .string: self.write(p2, Value(classes: .text, origin: .unknown), &state)
+        case .string8, .string:
+            // Other words stay legal beside numbers, because old rows can contain them in place of one.
+            let isDate = instruction.p4.prefixMatch(of: /[0-9]{4}-[0-9]{2}/) != nil
+            self.write(p2, Value(classes: .text, isNeverNumber: isDate, origin: .unknown), &state)
         case .blob: self.write(p2, Value(classes: .blob, origin: .unknown), &state)
         case .writesAny: self.write(p2, Value(classes: .any, origin: .unknown), &state)
         case .null, .beginSubrtn:

@@ -100,7 +100,7 @@ enum Opcode: UInt8, CaseIterable {
         case .function, .pureFunc, .aggStep, .aggInverse, .aggValue, .aggFinal, .affinity, .makeRecord, .vOpen,
             .vUpdate, .vFilter, .typeCheck,
             .seekGE, .seekGT, .seekLE, .seekLT, .found, .notFound, .noConflict, .idxLE, .idxGT, .idxLT, .idxGE, .real,
-            .int64, .variable:
+            .int64, .string8, .variable:
             true
         default: false
         }

@@ -1,6 +1,6 @@
 /// How a column stores a `Date`, a `UUID`, a `Decimal`, or a `Codable` value. The raw value is its name in settings.
 enum StoredForm: String, CaseIterable, Sendable {
-    /// The form that `Date` and `UUID` have without a setting.
+    /// The form that `Date`, `UUID`, and `Decimal` have without a setting.
     case standard
     case milliseconds, offset, iso8601, day
     case iso8601Milliseconds = "iso8601-milliseconds"
@@ -16,7 +16,7 @@ enum StoredForm: String, CaseIterable, Sendable {
     func stores(_ type: String) -> Bool {
         switch self {
         case .json: true
-        case .standard: type == "Date" || type == "UUID"
+        case .standard: type == "Date" || type == "UUID" || type == "Decimal"
         case .blob, .uppercase: type == "UUID"
         case .cents: type == "Decimal"
         default: type == "Date"

@@ -5,6 +5,8 @@ struct ColumnTypes {
     private(set) var uses: [ColumnWarnings.Use] = []
     /// Whether some columns have the same name, so that the later ones have a number.
     private(set) var hasDuplicates = false
+    /// The annotations that give a value the type `Decimal`, but no stored form.
+    private(set) var decimalsWithoutForm: [Query.TypeAnnotation] = []
 
     /// - Parameter groups: The name of the property that contains a column, by index, for the columns of `sqlc.embed`.
     init(
@@ -31,6 +33,7 @@ struct ColumnTypes {
                 type = annotation.type.applied(to: type)
                 canBeNull = annotation.type.isOptional ?? canBeNull
                 unused.removeAll { $0.name == annotation.name }
+                if type.name == "Decimal", type.form == nil { self.decimalsWithoutForm.append(annotation) }
             }
             if let source = column.source {
                 self.uses.append(.init(column: source, type: type, isAnnotated: annotation != nil, offset: offset))

@@ -57,7 +57,9 @@ final class ColumnWarnings {
 
     /// Describes how the affinity of a column changes the values of a type.
     private func conversion(_ column: Schema.Column, _ type: SwiftType) -> String? {
-        if type.name == "Decimal", type.form == nil, self.stored("'1.5'", in: column)?.classes != .text {
+        if type.name == "Decimal", type.form ?? .standard == .standard,
+            self.stored("'1.5'", in: column)?.classes != .text
+        {
             return "has the type \(column.declaredType), so SQLite rounds a Decimal to about 15 digits; declare it as "
                 + "TEXT, or with a type that contains TEXT, such as DECIMAL_TEXT"
         }

@@ -15,6 +15,8 @@ struct ParameterTypes {
 
     /// Whether a parameter is optional that the first release required.
     private(set) var hasNewOptionals = false
+    /// The annotations that give a value the type `Decimal`, but no stored form.
+    private(set) var decimalsWithoutForm: [Query.TypeAnnotation] = []
 
     private let query: Query
     private var sql: SQLText { self.query.sql }
@@ -51,6 +53,7 @@ struct ParameterTypes {
                     "the parameter \(name) is used as \(uses); choose one with \"-- param: \(name) TYPE\"")
             }
             let (type, isOptional) = self.type(use, annotation, kind, tokens, isReleased: !allowsNewOptionals)
+            if let annotation, type.name == "Decimal", type.form == nil { self.decimalsWithoutForm.append(annotation) }
             // A tuple converts to one with other labels, so the values of a row must keep their released order.
             let position = kind == .row ? index : positions[index]
             self.list.append(.init(name: name, type, isOptional: isOptional, kind: kind, position: position))

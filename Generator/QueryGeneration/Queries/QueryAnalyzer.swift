@@ -37,6 +37,7 @@ struct QueryAnalyzer {
         let groups = expansion.groups(edits, query.macros)
         let columns = try ColumnTypes(
             query, statement, query.command.returnsRows ? types : [], groups: groups, self.defaults, &diagnostics)
+        try self.checkUnits(of: parameters.decimalsWithoutForm + columns.decimalsWithoutForm, in: SQLText(text))
         for use in parameters.uses + columns.uses { self.warnings.check(use, in: query.sql.file, &diagnostics) }
         var id: InsertedID?
         if query.command == .lastid, let table = expansion.target()?.table {
@@ -106,6 +107,18 @@ struct QueryAnalyzer {
     }
 
     // MARK: Mistakes
+
+    /// Rejects a `Decimal` without a form in a statement that uses cents. Only its author knows whether the value is an
+    /// amount or a factor, and a wrong guess would be off by a factor of 100.
+    private func checkUnits(of decimals: [Query.TypeAnnotation], in sql: SQLText) throws(Mistake) {
+        guard let annotation = decimals.first,
+            let column = self.schema.columns.first(where: { $0.type.form == .cents && sql.firstName($0.name) != nil })
+        else { return }
+        throw Mistake(
+            annotation.offset,
+            "\(column.table).\(column.name) contains cents; write \"Decimal cents\" if \(annotation.name) is such an "
+                + "amount, or \"Decimal standard\" if it is not")
+    }
 
     /// Rejects statements that do not belong in a query file.
     private func checkKind(_ query: Query) throws(Mistake) {
