@@ -30,6 +30,12 @@ struct TransactionSplitter {
         return ["COMMIT", "END"].contains(statement.keyword) || self.rollsBack(statement) ? false : nil
     }
 
+    /// Returns `true` if the last line of a statement is a BEGIN, before which a semicolon is missing.
+    static func hidesBegin(_ statement: ScriptStatement) -> Bool {
+        let line = statement.text.split(whereSeparator: \.isNewline).last?.drop(while: \.isWhitespace) ?? ""
+        return self.isOpen(after: ScriptStatement(String(line), line: statement.line)) == true
+    }
+
     /// Records a statement that has not failed.
     mutating func note(_ statement: ScriptStatement) {
         switch statement.keyword {

@@ -87,6 +87,9 @@
                 for start in ["START TRANSACTION;", "BEGIN WORK;", "SELECT x; BEGIN;", "SELECT x;\nSAVEPOINT a;"] {
                     try await self.expectNothingRuns(after: start, in: shell)
                 }
+                for start in ["SELECT x;\n.tables\nBEGIN;", "SELECT x;\n-- Go\nBEGIN;", "SELECT 1 WHERE 1\nBEGIN;"] {
+                    try await self.expectNothingRuns(after: start, in: shell)
+                }
 
                 let other = try PseudoTerminal(node, hasEditor: hasEditor)
                 try await other.prompt()

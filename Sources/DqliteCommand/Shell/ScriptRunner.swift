@@ -17,6 +17,8 @@ actor ScriptRunner {
     private var splitter = StatementSplitter()
     private var transaction = TransactionSplitter()
     private var batch = InsertBatch()
+    /// The statement that has run last, which is the one that failed if there is an error.
+    private var last: ScriptStatement?
     /// Whether the input has contained a statement.
     private(set) var hasStatements = false
     /// Whether the input has begun a transaction and not ended it, even if its statements failed or were skipped.
@@ -64,13 +66,22 @@ actor ScriptRunner {
     /// Continues the input for a transaction of an earlier session.
     func expectTransaction() { self.expectsTransaction = true }
 
-    /// Reads the remaining input and more bytes without running them. Returns `true` if they contain a statement.
+    /// Reads the input after an error, and more bytes, without running them. Returns `true` if they have a statement.
     func skip(_ bytes: [UInt8]) -> Bool {
         var hasSkipped = false
-        self.splitter.append(bytes)
-        while let statement = try? self.splitter.next() {
-            self.expectsTransaction = TransactionSplitter.isOpen(after: statement) ?? self.expectsTransaction
-            hasSkipped = true
+        if self.last.take().map(TransactionSplitter.hidesBegin) == true { self.expectsTransaction = true }
+        // The line editor's mode of the terminal turns line feeds into carriage returns.
+        self.splitter.append(bytes.map { $0 == UInt8(ascii: "\r") ? UInt8(ascii: "\n") : $0 })
+        do {
+            while let statement = try self.splitter.next() {
+                self.expectsTransaction =
+                    TransactionSplitter.isOpen(after: statement)
+                    ?? (self.expectsTransaction || TransactionSplitter.hidesBegin(statement))
+                hasSkipped = true
+            }
+        } catch {
+            // The input that cannot be read may begin a transaction.
+            (self.expectsTransaction, hasSkipped) = (true, true)
         }
         return hasSkipped || self.splitter.isIncomplete
     }
@@ -103,7 +114,7 @@ actor ScriptRunner {
     // MARK: Statements
 
     private func run(_ statement: ScriptStatement) async throws(ScriptFailure) {
-        self.hasStatements = true
+        (self.hasStatements, self.last) = (true, statement)
         guard try self.admit(statement) else { return }
         // Outside of a transaction, each statement is a commit of its own.
         if self.isInTransaction, self.batch.add(statement) {
