@@ -55,5 +55,5 @@ INSERT INTO budget (spent, cents) VALUES (:spent, :cents);
 
 -- name: budgetsWithin :many
 -- scan: ok
--- param: limit Decimal
+-- param: limit Decimal standard
 SELECT cents FROM budget WHERE spent + 10 <= :limit ORDER BY cents;
