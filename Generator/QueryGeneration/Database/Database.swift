@@ -5,6 +5,7 @@ struct SQLError: Error {
     var message: String
     /// The byte offset in the statement at which the error occurred, or `nil` if SQLite does not report it.
     var offset: Int?
+    var code = SQLITE_ERROR
 }
 
 /// A connection to an in-memory database.
@@ -108,7 +109,7 @@ final class Statement {
         switch sqlite3_step(self.statement) {
         case SQLITE_ROW: return true
         case SQLITE_DONE: return false
-        default: throw SQLError(message: String(cString: sqlite3_errmsg(self.database.connection)))
+        case let code: throw SQLError(message: String(cString: sqlite3_errmsg(self.database.connection)), code: code)
         }
     }
 

@@ -6,6 +6,7 @@ struct MigrationRunner {
     /// migration can still repair them.
     private var unresolved: [String: (file: SourceFile, mistake: Mistake)] = [:]
     private var defaults = ColumnDefaults()
+    var limits = MigrationLimits()
 
     /// A migration, as the generated program contains it.
     struct Migration {
@@ -104,8 +105,10 @@ struct MigrationRunner {
             diagnostics.warning(sql.file, start, "\(reason), if the table has rows")
         }
         try self.located(sql, at: start) { () throws(SQLError) in
-            // Like a node, run a query only up to its first row.
-            while let statement, try statement.step(), !statement.isReadOnly {}
+            try self.limits.run(in: self.database) { () throws(SQLError) in
+                // Like a node, run a query only up to its first row.
+                while let statement, try statement.step(), !statement.isReadOnly {}
+            }
         }
         if sql.isWord(first, in: ["CREATE", "ALTER"]) { self.defaults.check(sql, first..<end, self.database) }
         return end
