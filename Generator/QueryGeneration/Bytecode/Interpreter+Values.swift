@@ -61,7 +61,7 @@ extension Interpreter {
         case .writesInteger: self.write(p2, Value(classes: .integer, origin: .unknown), &state)
         case .string8, .string:
             // Other words stay legal beside numbers, because old rows can contain them in place of one.
-            let isDate = instruction.p4.prefixMatch(of: /[0-9]{4}-[0-9]{2}/) != nil
+            let isDate = instruction.p4.utf8.prefix(7).map { 0x30...0x39 ~= $0 ? 0x30 : $0 } == Array("0000-00".utf8)
             self.write(p2, Value(classes: .text, isNeverNumber: isDate, origin: .unknown), &state)
         case .blob: self.write(p2, Value(classes: .blob, origin: .unknown), &state)
         case .writesAny: self.write(p2, Value(classes: .any, origin: .unknown), &state)

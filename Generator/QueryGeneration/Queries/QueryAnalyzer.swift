@@ -37,7 +37,7 @@ struct QueryAnalyzer {
         let groups = expansion.groups(edits, query.macros)
         let columns = try ColumnTypes(
             query, statement, query.command.returnsRows ? types : [], groups: groups, self.defaults, &diagnostics)
-        try self.checkUnits(of: parameters.decimalsWithoutForm + columns.decimalsWithoutForm, in: SQLText(text))
+        try self.checkUnits(of: parameters.decimalsWithoutForm + columns.decimalsWithoutForm, in: text)
         for use in parameters.uses + columns.uses { self.warnings.check(use, in: query.sql.file, &diagnostics) }
         var id: InsertedID?
         if query.command == .lastid, let table = expansion.target()?.table {
@@ -110,8 +110,8 @@ struct QueryAnalyzer {
 
     /// Rejects a `Decimal` without a form in a statement that uses cents. Only its author knows whether the value is an
     /// amount or a factor, and a wrong guess would be off by a factor of 100.
-    private func checkUnits(of decimals: [Query.TypeAnnotation], in sql: SQLText) throws(Mistake) {
-        guard let annotation = decimals.first,
+    private func checkUnits(of decimals: [Query.TypeAnnotation], in text: String) throws(Mistake) {
+        guard let annotation = decimals.first, case let sql = SQLText(text),
             let column = self.schema.columns.first(where: { $0.type.form == .cents && sql.firstName($0.name) != nil })
         else { return }
         throw Mistake(
