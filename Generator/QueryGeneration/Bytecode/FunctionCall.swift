@@ -187,6 +187,7 @@ extension Interpreter {
             if let argument = arguments.first { result.classes = Self.arithmetic(argument.classes, argument.classes) }
         case "date", "time", "datetime", "current_date", "current_time", "current_timestamp":
             result.isNeverNumber = true
+        case "strftime": if let format = arguments.first { self.recordFormat(format, at: position) }
         case "substr", "substring":
             if let argument = arguments.first, !argument.classes.intersects(.blob) { result.classes = .text }
         default: break

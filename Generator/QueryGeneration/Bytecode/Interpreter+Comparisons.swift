@@ -5,6 +5,10 @@ extension Interpreter {
         var value: Value
         /// The numbers of the parameters that the value can be.
         var parameters: [Int]
+        /// The instruction that has computed the value, or `nil` if it is not known.
+        var writer: Instruction?
+        /// Whether the value is a point in time that `strftime` has written as a number, such as `'1798000000'`.
+        var isFormattedNumber = false
     }
 
     /// Records the operands of an instruction that compares two registers.
@@ -27,7 +31,37 @@ extension Interpreter {
         let known = self.comparisons[place]?.map(\.value) ?? values
         self.comparisons[place] = zip(known, values).map { known, new in
             let value = known.joined(with: new, in: self.schema)
-            return Operand(value: value, parameters: self.parameters(in: value))
+            return Operand(
+                value: value, parameters: self.parameters(in: value),
+                writer: value.writer < 0 ? nil : self.program[Int(value.writer)],
+                isFormattedNumber: self.formatsNumber[Int(value.writer)] == true)
+        }
+    }
+
+    /// Records whether a call of `strftime` always has a format that yields a number.
+    func recordFormat(_ format: Value, at position: Int) {
+        let isNumber = format.writer >= 0 && ["%s", "%J"].contains(self.program[Int(format.writer)].p4)
+        self.formatsNumber[position] = isNumber && self.formatsNumber[position] != false
+    }
+}
+
+extension Instruction {
+    /// The register that receives a constant, a sum, or the result of a function, or `nil` for other instructions.
+    var computedRegister: Int? {
+        switch self.opcode {
+        case .aggFinal: self.p1
+        case .integer, .int64, .real, .string8, .string, .blob: self.p2
+        case .add, .subtract, .multiply, .divide, .remainder, .concat, .function, .pureFunc, .aggValue: self.p3
+        default: nil
+        }
+    }
+
+    /// What a message calls the value in ``computedRegister``.
+    var resultName: String {
+        switch self.opcode {
+        case .function, .pureFunc, .aggValue, .aggFinal: "the result of " + FunctionCall(self.p4).name
+        case .add, .subtract, .multiply, .divide, .remainder, .concat: "a calculation"
+        default: "a constant"
         }
     }
 }

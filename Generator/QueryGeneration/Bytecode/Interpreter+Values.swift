@@ -105,6 +105,9 @@ extension Interpreter {
             self.runFunction(instruction, position, &state)
         default: return false
         }
+        if let result = instruction.computedRegister, result < state.registers.count {
+            state.registers[result].writer = Int32(position)
+        }
         return true
     }
 

@@ -11,6 +11,8 @@ struct Value {
     /// Whether the value is text that no affinity converts to a number, such as a date.
     var isNeverNumber = false
     var origin = Origin.none
+    /// The position of the instruction that has computed the value, or -1 if there are several or it is not known.
+    var writer: Int32 = -1
     /// The number of the parameter whose value the register can contain. Zero means none, and -1 means that different
     /// paths write different parameters. Lower numbers identify a group in ``Interpreter/parameterGroups``.
     var parameter: Int32 = 0
@@ -28,7 +30,7 @@ struct Value {
         self.classes.bits == other.classes.bits && self.inputs.bits == other.inputs.bits
             && self.source == other.source && self.origin == other.origin && self.isStepped == other.isStepped
             && self.isNonZero == other.isNonZero && self.parameter == other.parameter && self.record == other.record
-            && self.isNeverNumber == other.isNeverNumber
+            && self.isNeverNumber == other.isNeverNumber && self.writer == other.writer
     }
 
     func joined(with other: Value, in schema: Schema) -> Value {
@@ -45,6 +47,7 @@ struct Value {
         if self.parameter == 0 { result.parameter = other.parameter }
         if self.parameter != 0, other.parameter != 0, self.parameter != other.parameter { result.parameter = -1 }
         if self.source != other.source { result.source = 0 }
+        if self.writer != other.writer { result.writer = -1 }
         result.record = Self.record(self.record, or: other.record)
         return result
     }

@@ -32,6 +32,15 @@ enum StoredForm: String, CaseIterable, Sendable {
         }
     }
 
+    /// Returns `true` if SQLite can compare values of the same Swift type in the two forms.
+    func compares(with other: StoredForm) -> Bool {
+        let groups: [Set<StoredForm>] = [
+            [.standard, .milliseconds, .offset, .day], [.iso8601, .iso8601Milliseconds, .day],
+            [.unixSeconds, .unixReal],
+        ]
+        return self == other || self == .json || other == .json || groups.contains { $0.isSuperset(of: [self, other]) }
+    }
+
     /// Returns the type in `DqliteClient` that stores a Swift type in this form, or `nil` if the Swift type
     /// does this itself.
     func wrapper(of type: String) -> String? {

@@ -1,4 +1,4 @@
-/// Finds a comparison whose result does not depend on its values.
+/// Finds a comparison whose result does not depend on its values, or only on how they are written.
 ///
 /// SQLite sorts every number before every text, and every text before every BLOB. It converts a value only for a
 /// column, and a date never looks like a number.
@@ -35,21 +35,37 @@ struct ConstantComparisons {
                 isNeverNumber: Self.isNeverNumber(type))
         }
         for operands in analysis?.comparisons(parameters: fields) ?? [] {
-            let classes = operands.map { self.classes(of: $0.value) }
-            guard !classes[0].intersects(classes[1]), !operands.contains(where: self.isAdaptedByClient) else {
-                continue
-            }
             let places = operands.map(self.place(of:))
-            let sides = zip(classes, places).map { classes, place in
-                (classes == .number ? "a number" : classes == .blob ? "a BLOB" : "text")
-                    + (place.map { " (\($0.name))" } ?? "")
-            }
-            return Mistake(
-                self.sql.offset(places.compactMap { $0?.token }.max() ?? 0),
-                "SQLite compares \(sides[0]) with \(sides[1]) by their types alone, whatever their values are; convert "
-                    + "one side, as with CAST or unixepoch(), or give it the type and stored form of the other")
+            let names = places.map { $0.map { " (\($0.name))" } ?? "" }
+            let message =
+                self.typeMismatch(operands, names) ?? self.formMismatch(operands, names)
+                ?? self.decimalAsText(operands, names)
+            if let message { return Mistake(self.sql.offset(places.compactMap { $0?.token }.max() ?? 0), message) }
         }
         return nil
+    }
+
+    private func typeMismatch(_ operands: [Interpreter.Operand], _ names: [String]) -> String? {
+        let classes = operands.map { self.classes(of: $0.value) }
+        guard !classes[0].intersects(classes[1]), !operands.contains(where: self.isAdaptedByClient) else { return nil }
+        let sides = zip(classes, names).map { ($0 == .number ? "a number" : $0 == .blob ? "a BLOB" : "text") + $1 }
+        return "SQLite compares \(sides[0]) with \(sides[1]) by their types alone, whatever their values are; convert "
+            + "one side, as with CAST or unixepoch(), or give it the type and stored form of the other"
+    }
+
+    private func formMismatch(_ operands: [Interpreter.Operand], _ names: [String]) -> String? {
+        let types = operands.map { $0.value.origin.typeColumn.map { self.schema.columns[$0].type } }
+        for (side, other) in [(0, 1), (1, 0)] where operands[other].isFormattedNumber {
+            let isDate = types[side].map { Self.isNeverNumber(ValueType($0, isOptional: false)) }
+            guard isDate ?? operands[side].value.isNeverNumber else { continue }
+            return "SQLite compares a date that is text\(names[side]) with a number\(names[other]); use datetime() "
+                + "instead of strftime(), or write unixepoch() around the date"
+        }
+        guard let first = types[0], let second = types[1], first.name == second.name else { return nil }
+        let forms = [first, second].map { $0.form ?? .standard }
+        guard !forms[0].compares(with: forms[1]) else { return nil }
+        return "SQLite compares the stored form \(forms[0].rawValue)\(names[0]) with \(forms[1].rawValue)\(names[1]) "
+            + "without converting them; convert one side, or give both columns the same form"
     }
 
     private static func isNeverNumber(_ type: ValueType) -> Bool {
@@ -74,11 +90,55 @@ struct ConstantComparisons {
         if let number = operand.parameters.first {
             return ("the parameter " + self.parameters[number - 1].name, self.tokens[number - 1][0])
         }
-        guard let column = operand.value.origin.column.map({ self.schema.columns[$0] }) else { return nil }
+        guard let column = operand.value.origin.column.map({ self.schema.columns[$0] }) else {
+            return operand.writer.map { ($0.resultName, nil) }
+        }
         return ("\(column.table).\(column.name)", self.sql.firstName(column.name))
     }
 
     // MARK: Decimals
+
+    /// Describes a `<` between a `Decimal` that is text and a value that the client does not adapt.
+    private func decimalAsText(_ operands: [Interpreter.Operand], _ names: [String]) -> String? {
+        for (side, other) in [(0, 1), (1, 0)] where operands[other].value.parameter == 0 {
+            // Text has the sign of its number, so a comparison with zero is right.
+            let isZero = operands[other].writer.map { $0.opcode == .integer ? $0.p1 == 0 : $0.p4 == "0" } == true
+            guard !isZero, operands[side].value.classes.notNull == .text,
+                let column = operands[side].value.origin.column.map({ self.schema.columns[$0] }),
+                column.type.name == "Decimal", column.type.form ?? .standard == .standard,
+                self.isOrdered(column.name)
+            else { continue }
+            return "SQLite compares a Decimal\(names[side]) with another value\(names[other]) as text, so 10 is less "
+                + "than 9; pass a parameter, write CAST(\(column.name) AS NUMERIC), or use the stored form cents"
+        }
+        return nil
+    }
+
+    /// Returns `true` if a name stands beside `<`, `>`, or BETWEEN, and the other side is neither a parameter nor zero.
+    /// The bytecode does not show this, because it searches an index for `=` and for `>=` in the same way.
+    private func isOrdered(_ name: String) -> Bool {
+        let sql = self.sql
+        /// Returns the token beyond the operator that begins at an index, or `nil` if that operator does not order.
+        func beyond(_ index: Int, by step: Int) -> Int? {
+            if sql.isWord(index, "NOT"), step > 0 { return beyond(index + 1, by: step) }
+            if sql.isWord(index, "BETWEEN") { return index + step }
+            var (end, sign) = (index, "")
+            while self.isSign(end) { (sign, end) = (sign + sql.text(end), end + step) }
+            return ["<", ">", "<=", ">=", "=<", "=>"].contains(sign) ? end : nil
+        }
+        return sql.tokens.indices.contains { index in
+            guard sql.name(index)?.lowercased() == name.lowercased() else { return false }
+            let start = sql.isSymbol(index - 1, ".") ? index - 2 : index
+            return [beyond(index + 1, by: 1), beyond(start - 1, by: -1)].contains { other in
+                guard let other, sql.tokens.indices.contains(other) else { return false }
+                return !sql.isParameter(other) && (sql.text(other) != "0" || sql.isWord(other + 1, "AND"))
+            }
+        }
+    }
+
+    private func isSign(_ index: Int) -> Bool {
+        self.sql.tokens.indices.contains(index) && "<>=!".utf8.contains(self.sql.file.bytes[self.sql.offset(index)])
+    }
 
     /// Returns `true` for a `Decimal` whose comparison the client makes numeric when the function is called.
     private func isAdaptedByClient(_ operand: Interpreter.Operand) -> Bool {
@@ -91,14 +151,11 @@ struct ConstantComparisons {
     }
 
     /// Returns `true` if the text shows that an expression is compared: alone, or in a list, a row value, or
-    /// `coalesce`. The client sees nothing but the text, and does not adapt a row value before IN.
+    /// `coalesce`. The client sees nothing but the text, and cannot adapt every row value before IN.
     private func isOperand(_ tokens: Range<Int>, isRow: Bool) -> Bool {
         let (sql, before, after) = (self.sql, tokens.lowerBound - 1, tokens.upperBound)
-        func isSign(_ index: Int) -> Bool {
-            sql.tokens.indices.contains(index) && "<>=!".utf8.contains(sql.file.bytes[sql.offset(index)])
-        }
         if sql.isWord(after, in: ["IN", "NOT"]) { return !isRow }
-        if isSign(before) || isSign(after) || sql.isWord(after, in: ["IS", "BETWEEN"])
+        if self.isSign(before) || self.isSign(after) || sql.isWord(after, in: ["IS", "BETWEEN"])
             || sql.isWord(before, in: ["IS", "NOT", "BETWEEN", "AND", "IN", "CASE", "WHEN"])
             || sql.isWord(before - 1, "DISTINCT")
         {
