@@ -52,6 +52,11 @@ struct ParameterComparisonTests {
                 "SELECT (d * 1, i) >= (#, 6), (i, #) < (3, d + 0), (d * 1, d * 2, i) > (#, # * 2, 5) FROM m",
                 "SELECT (d * 1, i) = (#, 6), (i, d * 1) <> (6, #), (d * 1, 1) IS NOT (#, 1) FROM m",
                 "SELECT (d * 1, i) BETWEEN (#, 6) AND (#, 7), (d, i) > (#, 1) FROM m",
+                "SELECT d * 1 < CASE WHEN i > 1 THEN # ELSE d END, CASE d * 1 WHEN # THEN # END = d * 1 FROM m",
+                "SELECT d * 1 >= iif(i > 1, #, d), iif(#, d, 0) = d * 1, d * 1 < (SELECT DISTINCT # AS x) FROM m",
+                "SELECT d * 1 IN (SELECT # UNION SELECT 9), d * 1 = (SELECT # FROM m WHERE t = #) FROM m",
+                "SELECT (#, 6) IN (SELECT d * 1 AS x, i FROM m), (i, #) NOT IN (SELECT i, d + 0 FROM m) FROM m",
+                "SELECT (#, #) IN (SELECT t, d * 1 FROM m)",
                 // If the operand were evaluated twice, 0 could be below the range and then 100 above it.
                 """
                 WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 200)
@@ -138,6 +143,10 @@ struct ParameterComparisonTests {
                 ("SELECT d * 1 IN \(list: [third]) FROM m", "more than 15 digits"),
                 ("SELECT max(d, t, \(Decimal(5))) FROM m", "AS NUMERIC"),
                 ("SELECT unixepoch() < \(Date())", "UnixSeconds"), ("SELECT i * 2 = \(Date()) FROM m", "UnixSeconds"),
+                ("SELECT count(*) > \("5") FROM m", "a String is text"),
+                ("SELECT d + 1 BETWEEN \("-1.5") AND 7 FROM m", "a String is text"),
+                ("SELECT unixepoch() < (SELECT \(Date()))", "UnixSeconds"),
+                ("SELECT (\(Date()), 1) IN (SELECT unixepoch(), 1)", "UnixSeconds"),
                 ("SELECT JulianDay () IN \(list: [DqliteDay("2027-01-01")!])", "UnixSeconds"),
             ]
             for (query, advice) in queries {
@@ -146,6 +155,9 @@ struct ParameterComparisonTests {
             }
             let rounded = try await self.rows("SELECT sum(d) > CAST(\(third) AS NUMERIC) FROM m", in: database)
             #expect(rounded == [[1]])
+            // SQLite converts text for a column, and `=` may be one of several alternatives.
+            let text: DqliteQuery = "SELECT i FROM m WHERE d > \("60") AND t < \("2") OR i + 1 = \("7")"
+            #expect(try await self.rows(text, in: database) == [[2]])
             // These comparisons with a number do depend on the date.
             let (date, none) = (Date(), Date?.none)
             let valid: DqliteQuery = """

@@ -9,6 +9,8 @@ struct ComparisonParser {
         var whole = SQLExpression()
         /// The expressions that are not nested. In a query, these begin with its first result column.
         var items: [SQLExpression] = []
+        /// The result columns of a query.
+        var columns: [SQLExpression] = []
         var isQuery = false
         /// Whether the query combines the rows of several ones.
         var isCompound = false
@@ -25,6 +27,8 @@ struct ComparisonParser {
             all and as between by collate delete distinct else escape except in insert intersect into is isnull join \
             notnull or then union update using when with
             """))
+    /// The functions whose result is one of their arguments, or a part of one.
+    private static let selectingFunctions = words("coalesce ifnull iif json_each")
     static let numericFunctions = words(
         """
         abs avg ceil ceiling count exp floor instr julianday length ln log mod pow power random round sign sqrt sum \
@@ -111,7 +115,7 @@ struct ComparisonParser {
         guard group.isQuery else { return group }
         // A query has the value of its first column. That can be an element of a parameter with a list.
         let isList = group.items.count == 2 && group.items[0].name == "value"
-        if !isList || group.items[1].name != "json_each" { group.whole.parameters = [] }
+        if !isList || group.items[1].name != "json_each" { group.whole.parameters.removeAll(where: \.type.isArray) }
         group.whole.kind = group.items.first?.kind ?? .unknown
         if group.isCompound, group.whole.kind != .json { group.whole.kind = .unknown }
         return group
@@ -119,18 +123,24 @@ struct ComparisonParser {
 
     private mutating func contents(isNested: Bool) -> Group {
         var (group, clause) = (Group(), "")
+        // The separator before the next item, if that is a result column.
+        var separator: String?
         while self.token != nil, !isNested || self.peek() != ")" {
             let (start, key) = (self.position, self.peek())
             let item = self.expression()
             guard self.position == start else {
-                group.whole.append(item, isResult: true)
+                group.whole.append(item, isResult: !group.isQuery || separator == "select" || item.name == "json_each")
+                if separator.take() != nil { group.columns.append(item) }
                 if isNested { group.items.append(item) }
                 if clause == "select" { self.noteAlias(of: item) }
                 continue
             }
             group.whole.append(self.take())
             if Self.clauses.contains(key) { clause = key }
-            if key == "select", !group.isQuery { (group.isQuery, group.items) = (true, []) }
+            if key == "select", !group.isQuery { (group.isQuery, group.items, group.whole.parameters) = (true, [], []) }
+            if key != "distinct", key != "all" {
+                separator = clause == "select" && (key == "select" || key == ",") ? key : nil
+            }
             if key == "union" { group.isCompound = true }
             if clause == "set", key == "set" || key == "," {
                 // This `=` is an assignment.
@@ -224,6 +234,12 @@ struct ComparisonParser {
             var list = self.group()
             whole.append(list.whole)
             if !list.isQuery, list.items.contains(where: { $0.kind == .json }) { list.whole.kind = .json }
+            if !left.items.isEmpty, !list.isCompound, let row = self.rules.row(left.items, in: list.columns) {
+                var changed: SQLExpression = "\(row) \(sql: isNegated ? "NOT IN" : "IN") "
+                changed.append(list.whole)
+                changed.kind = .number
+                return changed
+            }
             return self.rules.equality(left, isNegated ? "not in" : "in", list.whole, isNegated: isNegated) ?? whole
         case "is":
             isNegated = self.take("not", into: &whole)
@@ -243,6 +259,11 @@ struct ComparisonParser {
         case (.number, _), (.literal, _), (.parameter, _), (_, "null"):
             var constant = self.take()
             constant.kind = token.kind == .number ? .number : token.kind == .word ? .settled : .unknown
+            if case .parameter(let index) = token.kind, self.types[index] == nil, self.values.indices.contains(index),
+                self.values[index].isNumberAsText
+            {
+                constant.kind = .numberAsText
+            }
             constant.isSimple = true
             return constant
         case (_, "not"), (_, "-"), (_, "~"), (_, "+"):
@@ -281,7 +302,11 @@ struct ComparisonParser {
         var whole = self.take()
         let group = self.group()
         let arguments = group.isQuery ? [] : group.items
-        whole.append(group.whole, isResult: !group.isQuery && ["coalesce", "ifnull", "json_each"].contains(function))
+        whole.append(group.whole, isResult: !group.isQuery && Self.selectingFunctions.contains(function))
+        // The first argument of `iif` is its condition.
+        if function == "iif", let condition = arguments.first {
+            whole.parameters.removeFirst(condition.parameters.count)
+        }
         if self.peek() == "as", ["(", "not", "materialized"].contains(self.peek(1)) {
             // These are the columns of a common table.
             for name in arguments.compactMap(\.name) { self.aliases[name] = self.aliases[name] ?? .unknown }
@@ -310,16 +335,16 @@ struct ComparisonParser {
             let value = self.expression()
             var result = SQLExpression()
             self.take("then", into: &result)
-            result.append(self.expression())
-            if self.take("else", into: &result) { result.append(self.expression()) }
+            result.append(self.expression(), isResult: true)
+            if self.take("else", into: &result) { result.append(self.expression(), isResult: true) }
             whole.append(value)
-            whole.append(result)
+            whole.append(result, isResult: true)
             guard !base.pieces.isEmpty else { continue }
             let changed = self.rules.equality(base, "=", value)
             hasChanged = hasChanged || changed != nil
             searched.append(" WHEN ")
             searched.append(changed ?? "\(base) = \(value) ")
-            searched.append(result)
+            searched.append(result, isResult: true)
         }
         if hasChanged { whole = searched }
         self.take("end", into: &whole)

@@ -98,6 +98,11 @@ struct ComparisonRules {
     /// Rewrites `<`, `<=`, `>`, or `>=`.
     mutating func order(_ left: SQLExpression, _ operation: String, _ right: SQLExpression) -> SQLExpression? {
         guard left.items.isEmpty else { return self.rows(left.items, operation, right.items) }
+        if (left.kind, right.kind) == (.number, .numberAsText) || (left.kind, right.kind) == (.numberAsText, .number) {
+            self.reject(
+                "a String is text, which SQLite sorts after every number; pass a number, or write "
+                    + "CAST(… AS NUMERIC) around the parameter")
+        }
         guard let type = right.parameters.first?.type else {
             return left.parameters.isEmpty ? nil : self.order(right, Self.mirrored(operation), left)
         }
@@ -162,6 +167,19 @@ struct ComparisonRules {
         }
         guard hasChanged, let result else { return nil }
         return self.change(to: result)
+    }
+
+    /// Rewrites the items of a row value before IN, for which the query has a column that is certainly a number.
+    mutating func row(_ items: [SQLExpression], in columns: [SQLExpression]) -> SQLExpression? {
+        guard items.count == columns.count else { return nil }
+        let numbers = zip(items, columns).map { $1.kind == .number ? self.converted($0, toMatch: $1) : nil }
+        guard numbers.contains(where: { $0 != nil }) else { return nil }
+        var row = SQLExpression()
+        for (item, number) in zip(items, numbers) {
+            if !row.pieces.isEmpty { row.append(",") }
+            row.append(number ?? item)
+        }
+        return self.change(to: row, kind: .settled)
     }
 
     private static func mirrored(_ operation: String) -> String {

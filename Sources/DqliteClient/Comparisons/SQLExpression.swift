@@ -14,6 +14,8 @@ struct SQLExpression: ExpressibleByStringInterpolation {
         case settled
         /// Certainly a number.
         case number
+        /// A parameter that is a `String` with a number.
+        case numberAsText
         /// A value from JSON.
         case json
         case unknown
