@@ -32,6 +32,9 @@ struct Cluster: Sendable {
         "--checkpoint-pages", "256", "--checkpoint-idle-limit", "2s", "--soft-memory-limit", "4MiB",
         "--memory-limit", "32MiB", "--maximum-log-size", "128MiB", "--log-segment-size", "4MiB",
     ]
+    /// By default, glibc has eight heaps for each processor. Each keeps some memory of its busiest moment, and it takes
+    /// minutes until all have had one.
+    private static let fewHeaps = "MALLOC_ARENA_MAX=2"
 
     /// Starts the nodes, and kills those that still run after `body`.
     static func withCluster(
@@ -48,7 +51,8 @@ struct Cluster: Sendable {
                 "--backup-dir", cluster.backupDirectory, "--backup-interval", "20s", "--backup-count", "2",
             ]
             let log = data + ".log"
-            let process = try ChildProcess(program, arguments + (smallBounds ? Self.smallBounds : []), output: log)
+            let command = smallBounds ? [Self.fewHeaps, program] + arguments + Self.smallBounds : [program] + arguments
+            let process = try ChildProcess("/usr/bin/env", command, output: log)
             cluster.nodes.append(
                 Node(name: "node \(index + 1)", address: address, dataDirectory: data, log: log, process: process))
         }
