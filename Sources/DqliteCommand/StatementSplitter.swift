@@ -19,6 +19,12 @@ struct ScriptStatement {
         String(decoding: text.prefix(while: \.isLetter).map { $0 & ~0x20 }, as: UTF8.self)
     }
 
+    /// The start of the last line that is not empty.
+    var lastLine: String.Index {
+        self.text.utf8.reversed().drop(while: \.isSpace).firstIndex { $0 == 10 || $0 == 13 }?.base
+            ?? self.text.startIndex
+    }
+
     /// The line and the start of the statement, for errors.
     var location: String {
         let start = String(self.text.unicodeScalars.prefix(100))

@@ -1,4 +1,5 @@
 import DqliteClient
+import QueryGeneration
 
 /// Follows the transactions of a script. It decides when to commit an open transaction and begin another one, so that a
 /// long script does not exceed the limit for the size of a transaction.
@@ -30,10 +31,22 @@ struct TransactionSplitter {
         return ["COMMIT", "END"].contains(statement.keyword) || self.rollsBack(statement) ? false : nil
     }
 
-    /// Returns `true` if the last line of a statement is a BEGIN, before which a semicolon is missing.
+    /// Returns `true` if a statement that has failed may have been meant to begin a transaction: its first word is a
+    /// misspelled BEGIN, or a semicolon is missing before the BEGIN in its last line.
     static func hidesBegin(_ statement: ScriptStatement) -> Bool {
-        let line = statement.text.split(whereSeparator: \.isNewline).last?.drop(while: \.isWhitespace) ?? ""
-        return self.isOpen(after: ScriptStatement(String(line), line: statement.line)) == true
+        let line = String(statement.text[statement.lastLine...].drop(while: \.isWhitespace))
+        return self.isOpen(after: ScriptStatement(line, line: statement.line)) == true
+            || statement.keyword.hasPrefix("BEGIN") || Suggestion.closest(to: statement.keyword, in: ["BEGIN"]) != nil
+    }
+
+    /// Returns the text before the last line of a statement, if that line is only the word BEGIN.
+    static func textBeforeBegin(in statement: ScriptStatement) -> String? {
+        let start = statement.lastLine
+        let line = statement.text[start...].drop(while: \.isWhitespace)
+        guard start > statement.text.startIndex, ScriptStatement.keyword(of: line.utf8) == "BEGIN",
+            SQLScanner.tokens(of: String(line)).count == 1
+        else { return nil }
+        return String(statement.text[..<start])
     }
 
     /// Records a statement that has not failed.

@@ -90,6 +90,10 @@
                 for start in ["SELECT x;\n.tables\nBEGIN;", "SELECT x;\n-- Go\nBEGIN;", "SELECT 1 WHERE 1\nBEGIN;"] {
                     try await self.expectNothingRuns(after: start, in: shell)
                 }
+                for start in ["BEGN;", "BEIGN TRANSACTION;", "BEGINIMMEDIATE;", "SELECT id FROM item\n begin\n;"] {
+                    try await self.expectNothingRuns(after: start, in: shell)
+                }
+                #expect(try await node.sql("SELECT 7 AS begin ORDER BY\nbegin;").output.contains("7"))
 
                 let other = try PseudoTerminal(node, hasEditor: hasEditor)
                 try await other.prompt()

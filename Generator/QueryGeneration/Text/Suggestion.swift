@@ -1,7 +1,7 @@
 /// Suggests corrections for misspelled names.
-enum Suggestion {
+package enum Suggestion {
     /// Returns the candidate that is closest to the name, or `nil` if none is close.
-    static func closest(to name: String, in candidates: some Sequence<String>) -> String? {
+    package static func closest(to name: String, in candidates: some Sequence<String>) -> String? {
         let name = name.lowercased()
         // Allow one mistake, and one more for every four bytes of the name.
         var best = (distance: 2 + name.utf8.count / 4, candidate: String?.none)

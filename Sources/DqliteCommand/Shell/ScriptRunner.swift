@@ -156,6 +156,12 @@ actor ScriptRunner {
         if self.transaction.committedLine != nil, TransactionSplitter.rollsBack(statement) {
             throw ScriptFailure("cannot roll back all of a transaction that was split", at: statement.location)
         }
+        // SQLite takes the word for the alias of a table or column, if the statement is complete without it.
+        if let text = TransactionSplitter.textBeforeBegin(in: statement),
+            (try? await self.connection.withPreparedStatement(text) { _ in }) != nil
+        {
+            throw ScriptFailure("a semicolon is missing before BEGIN", at: statement.location)
+        }
         let checks = ["integrity_check", "quick_check", "foreign_key_check"]
         // An open transaction may be about to create the database.
         if statement.keyword == "PRAGMA", !self.isInTransaction,
