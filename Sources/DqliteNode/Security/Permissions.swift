@@ -86,6 +86,14 @@ struct Permissions: Equatable, Sendable {
 
     private static let typographicQuotes = "“”„‘’‚«»‹›`´"
 
+    /// Rights, negations, and words that only join or introduce others.
+    private static let keywords = Set(
+        """
+        read write except excluding exclude without but not no never deny nor minus unless instead rather than only \
+        and or also of for to from in on by with as until since because if is was were are the this formerly \
+        previously replaces replaced removed todo fixme rem
+        """.split(separator: " ").map(String.init))
+
     private static func isPlain(client name: Substring) -> Bool {
         !name.hasSuffix(":") && !name.drop(while: { $0 == "/" }).lowercased().hasPrefix("cn=")
             && !name.contains(where: self.typographicQuotes.contains)
@@ -94,10 +102,9 @@ struct Permissions: Equatable, Sendable {
     /// Returns `false` if the word may belong to a remark, an exception, or a second right. Taking it for a database
     /// would grant the words after it.
     private static func isPlain(database name: Substring, isLast: Bool) -> Bool {
-        let keywords = ["read", "write", "except", "excluding", "without", "but", "not", "no", "never", "deny"]
-        return !(name.first.map("-–—!^~%=:|\\".contains) ?? false) && !name.hasSuffix("--") && !name.hasSuffix(":")
+        !(name.first.map("-–—!^~%=:|\\".contains) ?? false) && !name.hasSuffix("--") && !name.hasSuffix(":")
             && !name.contains { "#;()[]{}<>\"'".contains($0) || self.typographicQuotes.contains($0) }
-            && (isLast || !keywords.contains(name.lowercased()))
+            && (isLast || !self.keywords.contains(name.lowercased()))
     }
 
     /// Splits a line at spaces and commas that are not in quotes, and drops its comment.

@@ -246,6 +246,7 @@
             "a read shop (was secret)", "a read shop - secret", "a read shop — secret", "a read shop /* secret */",
             "a read shop not secret", "a write shop read secret", "a read write shop", "a read [shop]", "a read 'a/b'",
             "a: read shop", "CN=a read shop", "/CN=a read shop", "a read “shop”", "“a” read shop", "a read shop'",
+            "a read shop instead of secret", "a read shop was secret", "a read shop TODO secret", "a read shop REM x",
         ])
         func invalidLinesAreRejected(line: String) { #expect(throws: DqliteNodeError.self) { try Self.parse(line) } }
     }
