@@ -33,6 +33,12 @@ import Testing
         #expect(try script.submit(6, .result) == [.send(6)])
     }
 
+    @Test func fullChannelCanCloseSession() throws {
+        var script = Self.script(limits(queue: 1))
+        #expect(try script.submit(2, .result) == [.send(2)])
+        #expect(try script.submit(4, .empty, closes: 7) == [.send(4)])
+    }
+
     @Test func failedWriteHasOutcomeFromNode() throws {
         for (said, meant) in [
             (WriteOutcome.unspecified, DqliteError.Outcome.notCommitted), (.notCommitted, .notCommitted),

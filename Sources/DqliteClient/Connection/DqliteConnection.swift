@@ -223,24 +223,8 @@ public final class DqliteConnection: DqliteQueryable {
             self.link.close(DqliteError(.connectionClosed, message: "the connection was closed"))
             try? await self.link.closeFuture.get()
         } else {
-            await self.closeSession()
-        }
-    }
-
-    /// Closes a session whose channel others still use. If that fails, the session ends when the channel closes.
-    private func closeSession() async {
-        let end = self.link.now + TimeAmount(clamping: self.configuration.interruptTimeout)
-        while true {
-            do throws(DqliteError) {
-                _ = try await self.requester.call(CloseSessionRequest(), ignoringCancellation: true)
-                return
-            } catch {
-                // A channel that is full of canceled requests has also rejected the ROLLBACK, so the session can still
-                // hold the write lock.
-                guard error.code == .tooManyRequests || error.isBusy, self.link.now < end else { return }
-                // Unlike other pauses, this one must not end when the task is canceled.
-                try? await self.link.eventLoop.scheduleTask(in: .milliseconds(5)) {}.futureResult.get()
-            }
+            // Other sessions use the channel. If this request fails, the session ends when the channel closes.
+            _ = try? await self.requester.call(CloseSessionRequest(), ignoringCancellation: true)
         }
     }
 

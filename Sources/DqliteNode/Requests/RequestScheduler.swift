@@ -96,7 +96,9 @@ package struct RequestScheduler {
         if self.isDraining { return .reject(.isShuttingDown) }
         if let reason = envelope.unsupported { return .reject(.unsupported(reason)) }
         guard envelope.kind != nil else { return .reject(.unknownRequest) }
-        guard self.jobs.count < self.limits.requestsPerConnection else {
+        // Each session has room for the request that closes it, because it may hold the write lock.
+        let room = envelope.kind == .closeSession ? self.sessions.count : 0
+        guard self.jobs.count - room < self.limits.requestsPerConnection else {
             return .reject(.busy("the connection has \(self.jobs.count) pending requests; wait for responses"))
         }
         let size = envelope.body.readableBytes

@@ -35,12 +35,12 @@ struct MachineScript<Machine: ConnectionStateMachine> {
     mutating func submit(
         _ id: UInt64, _ responseKind: ResponseKind, canBeInterrupted: Bool = true, mayWrite: Bool = true,
         deadline: NIODeadline? = nil, session: UInt64 = 0, sql: String? = nil, isInTransaction: Bool = false,
-        task: Int? = nil, reader: ReaderTask? = nil
+        task: Int? = nil, reader: ReaderTask? = nil, closes: UInt64 = 0
     ) throws -> [Decision] {
         let request = OutgoingRequest(
             id: id, bytes: ByteBuffer(integer: id), responseKind: responseKind, canBeInterrupted: canBeInterrupted,
-            mayWrite: mayWrite, deadline: deadline, sessionID: session, sql: sql, isInTransaction: isInTransaction,
-            task: task, reader: reader)
+            mayWrite: mayWrite, deadline: deadline, sessionID: session, closedSession: closes, sql: sql,
+            isInTransaction: isInTransaction, task: task, reader: reader)
         return try self.run { machine, actions in machine.submit(request, actions: &actions) }
     }
 

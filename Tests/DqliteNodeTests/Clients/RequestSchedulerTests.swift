@@ -105,6 +105,18 @@ struct RequestSchedulerTests {
         #expect(machine.received(try self.envelope(6, session: 1), now: self.start).waits)
     }
 
+    @Test func fullConnectionCanCloseEachSession() throws {
+        var limits = DqliteNodeConfiguration.Limits()
+        limits.requestsPerConnection = 2
+        var machine = Machine(limits: limits)
+        let close = Request.Body.closeSession(CloseSessionRequest())
+        for id: UInt64 in 1...2 { _ = machine.received(try self.envelope(id, session: id), now: self.start) }
+        #expect(machine.received(try self.envelope(3, session: 1), now: self.start).refusal == FailureCode.busy)
+        #expect(machine.received(try self.envelope(4, session: 1, close), now: self.start).waits)
+        #expect(machine.received(try self.envelope(5, session: 2, close), now: self.start).waits)
+        #expect(machine.received(try self.envelope(6, session: 2, close), now: self.start).refusal == FailureCode.busy)
+    }
+
     @Test func closedSessionsDoNotCountTowardLimit() throws {
         var limits = DqliteNodeConfiguration.Limits()
         limits.sessionsPerConnection = 1
