@@ -63,6 +63,8 @@ struct CancellationTrialTests {
         configuration.connection.encoding = transport == .dqlite ? .dqlite : .protobuf
         configuration.callTimeout = .seconds(60)
         configuration.livenessTimeout = .seconds(60)
+        // The other cases share the event loops, and can keep them from reading for many seconds.
+        configuration.connection.interruptTimeout = .seconds(60)
         let client =
             transport == .sameProcess
             ? DqliteClient(configuration: configuration, logger: logger) { _, limits, eventLoop in

@@ -2,6 +2,7 @@ import Dqlite
 import DqliteTesting
 import Logging
 import NIOCore
+import NIOPosix
 import Synchronization
 import Testing
 
@@ -159,6 +160,29 @@ struct LostResponseTests {
             }
             #expect(error?.outcome == .notCommitted)
             try await self.expectCounter(1, client)
+        }
+    }
+
+    @Test func busyNodeDoesNotBlameItsClient() async throws {
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        defer { group.shutdownGracefully { _ in } }
+        let loop = group.next()
+        /// Keeps the event loop from reading, because it always has another task.
+        @Sendable func occupy(until end: NIODeadline) { if loop.now < end { loop.execute { occupy(until: end) } } }
+        try await DqliteTestCluster.with(nodes: 1) { configuration in
+            configuration.eventLoopGroup = group
+        } _: { cluster in
+            try await DqliteConnection.withConnection(
+                to: cluster.addresses[0], database: "test", logger: Logger(label: "test")
+            ) { connection in
+                try await connection.withTransaction { transaction in
+                    try await transaction.execute("CREATE TABLE t AS SELECT 7 AS n")
+                    // A silent client loses the lock after 2.5 seconds.
+                    occupy(until: loop.now + .milliseconds(3500))
+                    try await loop.scheduleTask(in: .milliseconds(3500)) {}.futureResult.get()
+                }
+                #expect(try await connection.value("SELECT n FROM t", as: Int.self) == 7)
+            }
         }
     }
 

@@ -443,6 +443,10 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         guard self.silence.check(), let context = self.context,
             self.silence.sessions.contains(where: { self.sessions?[.session($0)]?.session.wantsWriteLock == true })
         else { return self.scheduleSilenceCheck() }
+        if context.channel.isWritable, context.channel.hasUnreadBytes {
+            self.silence.noteSignOfLife()
+            return self.scheduleSilenceCheck()
+        }
         self.logger.warning(
             "Rolled back the transactions of a client that has stopped responding",
             metadata: ["client.address": "\(context.remoteAddress?.description ?? "")"])

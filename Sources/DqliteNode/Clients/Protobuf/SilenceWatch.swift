@@ -1,5 +1,13 @@
 import NIOCore
 
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
 /// Notices that a client has stopped sending the heartbeats that it has promised (rule 48).
 ///
 /// It counts its own checks instead of the time, so that a node that was frozen itself does not blame its clients.
@@ -31,5 +39,16 @@ struct SilenceWatch {
     mutating func check() -> Bool {
         self.checks += 1
         return self.checks > Self.limit
+    }
+}
+
+extension Channel {
+    /// Whether bytes wait in the socket. An event loop reads none while tasks keep arriving, but its timers still fire.
+    var hasUnreadBytes: Bool {
+        let result = try? self.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
+            var request = pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
+            return poll(&request, 1, 0) > 0
+        }
+        return result ?? false
     }
 }
