@@ -8,7 +8,8 @@ import Testing
         CREATE INDEX e_indexed_at ON e (indexed_at);
         CREATE INDEX e_ends ON e (ends);
         CREATE VIEW total AS SELECT name, sum(spent) AS amount FROM e GROUP BY name;
-        CREATE TABLE m (amount TEXT, fee TEXT, cents INTEGER, n INTEGER, d DECIMAL(9, 2), s INTEGER, ms INTEGER, r REAL);
+        CREATE TABLE m (amount TEXT, fee TEXT, cents INTEGER, n INTEGER, d DECIMAL(9, 2),
+            s INTEGER, ms INTEGER, r REAL);
         CREATE INDEX m_fee ON m (fee);
         CREATE VIRTUAL TABLE page USING fts5 (book, text);
         """

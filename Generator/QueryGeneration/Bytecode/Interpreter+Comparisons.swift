@@ -56,7 +56,7 @@ extension Instruction {
         }
     }
 
-    /// What a message calls the value in ``computedRegister``.
+    /// The name of the value in ``computedRegister``, for messages.
     var resultName: String {
         switch self.opcode {
         case .function, .pureFunc, .aggValue, .aggFinal: "the result of " + FunctionCall(self.p4).name
