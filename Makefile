@@ -33,9 +33,9 @@ test: ## Build everything and run all tests
 	@scripts/install-dependencies sqlite sqlite-shell protobuf openssl $(if $(filter Linux,$(shell uname)),c-dqlite shell)
 	@scripts/test
 
-test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=30)
+test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=40)
 	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite micromamba browser
-	@scripts/test-long $(or $(MINUTES),30)
+	@scripts/test-long $(or $(MINUTES),40)
 
 lint: ## Check formatting and prose, and run the linters for other languages
 	@scripts/install-dependencies sqlite lint pip
