@@ -1,14 +1,17 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
+/// Only `.ci/run` makes warnings errors. Xcode rejects that setting in a dependency, and later compilers warn more.
+let isStrict = Context.environment["SWIFT_DQLITE_WARNINGS_AS_ERRORS"] == "yes"
+
 /// Settings for all Swift targets.
-let settings: [SwiftSetting] = [
+var settings: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
-    .treatAllWarnings(as: .error),
 ]
+if isStrict { settings.append(.treatAllWarnings(as: .error)) }
 
 let withTLS = TargetDependencyCondition.when(traits: ["TLS"])
 
