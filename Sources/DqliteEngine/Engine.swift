@@ -477,7 +477,7 @@ public final class Engine: Sendable {
 ///
 /// @unchecked: the reference never changes, and an engine may be used from any thread.
 private final class WeakEngine: @unchecked Sendable {
-    weak let engine: Engine?
+    weak var engine: Engine?
 
     init(_ engine: Engine) { self.engine = engine }
 }

@@ -23,10 +23,10 @@ public func startThread(stackSize: Int = 8 << 20, _ body: @escaping @Sendable ()
     // Some systems give threads far less than the main thread's 8 MiB by default.
     pthread_attr_setstacksize(&attributes, stackSize)
     let context = Unmanaged.passRetained(Body(body))
-    #if canImport(Darwin)
-        var thread: pthread_t?
-    #else
+    #if canImport(Glibc)
         var thread = pthread_t()
+    #else
+        var thread: pthread_t?
     #endif
     let code = pthread_create(
         &thread, &attributes,
