@@ -24,8 +24,12 @@ struct LineEditor: Sendable {
     private typealias AddHistory = @convention(c) (UnsafePointer<CChar>) -> CInt
     private typealias ReadCharacter = @convention(c) (UnsafeMutableRawPointer?) -> CInt
 
-    /// The library's names on Debian, Fedora, and macOS.
-    private static let names = ["libedit.so.2", "libedit.so.0", "libedit.3.dylib"]
+    /// The library's names on Debian and Fedora, and in Homebrew. Apple's own libedit keeps only the low byte of each
+    /// character that its callback returns.
+    private static let names = [
+        "libedit.so.2", "libedit.so.0", "/opt/homebrew/opt/libedit/lib/libedit.0.dylib",
+        "/usr/local/opt/libedit/lib/libedit.0.dylib",
+    ]
     /// Records the events while libedit reads a line. Its callback has no context.
     private static let events = Mutex((isInterrupted: false, isInvalid: false))
 
