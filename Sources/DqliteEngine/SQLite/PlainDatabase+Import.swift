@@ -100,10 +100,8 @@ extension PlainDatabase {
     /// Throws an error if the database is damaged, or if no conversion gives it the format of a node.
     private func examine() throws(EngineError) -> (canEvaluateSchema: Bool, hasFormat: Bool) {
         let canEvaluateSchema = try self.check()
-        var reserved: CInt = -1
-        sqlite3_file_control(self.handle, "main", SQLITE_FCNTL_RESERVE_BYTES, &reserved)
-        guard try self.run("PRAGMA encoding") == ["UTF-8"], reserved == 0 else {
-            throw Self.failure("it contains UTF-16 or reserves space in its pages; send it as SQL with \"dqlite sql\"")
+        guard try self.run("PRAGMA encoding") == ["UTF-8"] else {
+            throw Self.failure("it contains UTF-16; send it as SQL with \"dqlite sql\"")
         }
         let hasFormat = try [self.number("PRAGMA page_size"), self.number("PRAGMA auto_vacuum")] == [4096, 0]
         return (canEvaluateSchema, hasFormat)

@@ -90,6 +90,32 @@ struct ImportTests {
         }
     }
 
+    /// Apple's SQLite reserves 12 bytes in each page.
+    @Test(arguments: [false, true])
+    func pagesMayReserveSpace(isRunning: Bool) async throws {
+        try await withTemporaryDirectoryAsync { path in
+            let file = path + "/mac.db"
+            var (database, reserved): (OpaquePointer?, CInt) = (nil, 12)
+            sqlite3_open(file, &database)
+            sqlite3_file_control(database, "main", SQLITE_FCNTL_RESERVE_BYTES, &reserved)
+            sqlite3_exec(database, Self.shop + "PRAGMA user_version = 7", nil, nil, nil)
+            sqlite3_close(database)
+            try #require(try Data(contentsOf: URL(filePath: file))[20] == 12)
+            if !isRunning { #expect(try await Self.run(file, in: path).errors == "") }
+            let change = "INSERT INTO t SELECT a || a FROM t; DELETE FROM t WHERE rowid % 3 = 1; VACUUM"
+            try await withNode(in: path + "/node") { node in
+                let members = ["--members", "\(node.address)"]
+                let online = [["sql", "shop", Self.shop], ["import", "--replace", "shop", file]]
+                for command in (isRunning ? online : []) + [["sql", "shop", change]] {
+                    let ended = try await Tool.run(command + members)
+                    #expect(ended.status == 0, "\(ended.errors)")
+                }
+            }
+            let query = "PRAGMA integrity_check; PRAGMA user_version; SELECT a FROM t ORDER BY a"
+            try await Self.expect(query, in: path, is: try PlainSQLite.rows(in: file, change + ";" + query))
+        }
+    }
+
     @Test func nodeNoticesAChangeBeforeItsFirstStart() async throws {
         try await withTemporaryDirectoryAsync { path in
             try PlainSQLite.rows(in: path + "/shop.db", "CREATE TABLE t (a); INSERT INTO t VALUES (100)")
