@@ -65,6 +65,12 @@ final class Listener: Sendable {
         return duplicate
     }
 
+    /// Returns the address on which to listen for a host. Blocks if the host is a name.
+    static func address(of host: String, port: Int) throws -> SocketAddress {
+        // glibc's resolver rejects or changes a literal address if the machine has no other one of its family.
+        try (try? SocketAddress(ipAddress: host, port: port)) ?? .makeAddressResolvingHost(host, port: port)
+    }
+
     /// Returns the address of a socket that the program has bound.
     ///
     /// - Parameter expectedPort: The port in the configuration, or zero for any.
@@ -73,7 +79,10 @@ final class Listener: Sendable {
         let address = withUnsafeMutableBytes(of: &storage) { bytes -> SocketAddress? in
             let common = bytes.assumingMemoryBound(to: sockaddr.self)
             guard getsockname(socket, common.baseAddress, &size) == 0 else { return nil }
-            return switch CInt(common[0].sa_family) {
+            // The family ends the first two bytes on all systems. Naming the field does not always compile, because the
+            // compiler can attribute it to one of NIO's C modules.
+            let family = bytes.load(fromByteOffset: 2 - MemoryLayout<sa_family_t>.size, as: sa_family_t.self)
+            return switch CInt(family) {
             case AF_INET: SocketAddress(bytes.load(as: sockaddr_in.self))
             case AF_INET6: SocketAddress(bytes.load(as: sockaddr_in6.self))
             default: nil

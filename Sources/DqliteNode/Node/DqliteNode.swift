@@ -347,7 +347,7 @@ public final class DqliteNode: Service {
         let resolved = try await Self.blocking { [socket = self.configuration.listeningSocket] in
             if let socket { return try Listener.address(of: socket, expectedPort: port) }
             do {
-                return try SocketAddress.makeAddressResolvingHost(host, port: port)
+                return try Listener.address(of: host, port: port)
             } catch {
                 throw DqliteNodeError(.address, "cannot resolve \(host)")
             }

@@ -26,9 +26,7 @@ final class HTTPServer: Sendable {
         let (host, port) = try address.tcpEndpoint(name, ports: 0...65535)
         let server = HTTPServer(node: node)
         do {
-            let resolved = try await DqliteNode.blocking {
-                try SocketAddress.makeAddressResolvingHost(host, port: port)
-            }
+            let resolved = try await DqliteNode.blocking { try Listener.address(of: host, port: port) }
             let listener = try await ServerBootstrap(group: node.configuration.eventLoops)
                 .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
                 // Some clients close their side after the request.

@@ -46,8 +46,9 @@ extension Channel {
     /// Whether bytes wait in the socket. An event loop reads none while tasks keep arriving, but its timers still fire.
     var hasUnreadBytes: Bool {
         let result = try? self.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
-            var request = pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
-            return poll(&request, 1, 0) > 0
+            // NIO's sockets do not block.
+            var byte: UInt8 = 0
+            return recv($0, &byte, 1, CInt(MSG_PEEK)) > 0
         }
         return result ?? false
     }
