@@ -17,12 +17,6 @@
 
 #include "internal.h"
 
-#ifdef F_OFD_SETLK
-#define SET_LOCK F_OFD_SETLK
-#else
-#define SET_LOCK F_SETLK
-#endif
-
 // The bytes that SQLite's own VFS locks: the pending byte, the reserved byte, and 510 shared bytes.
 #define PENDING_BYTE 0x40000000
 #define LOCK_BYTES 512
@@ -128,17 +122,31 @@ void rp_blank_page(uint8_t page[RP_PAGE_SIZE]) {
     memcpy(page, rp_template_prefix, sizeof rp_template_prefix);
 }
 
+// Locks or unlocks the open file description where the system can. A process-wide POSIX lock is released when any code
+// in this process closes the same file.
+static int set_lock(int fd, short type) {
+    struct flock guard = {.l_type = type, .l_whence = SEEK_SET, .l_start = PENDING_BYTE, .l_len = LOCK_BYTES};
+#ifdef F_OFD_SETLK
+    int result = fcntl(fd, F_OFD_SETLK, &guard);
+    if (result == 0 || errno != EINVAL) return result;
+#endif
+    return fcntl(fd, F_SETLK, &guard);
+}
+
+// A child process shares the lock until it has started its program, so closing alone may not release it.
+static void close_locked(int fd) {
+    set_lock(fd, F_UNLCK);
+    close(fd);
+}
+
 // Opens and locks the file. If the file is shorter than one page, writes an empty database.
 static int open_file(rp_file *file, int flags) {
     int fd = open(file->path, flags | O_RDWR | O_CLOEXEC, 0644);
     if (fd < 0) return errno == ENOENT ? SQLITE_NOTFOUND : rp_write_error(SQLITE_CANTOPEN);
-    // Lock the open file description. A process-wide POSIX lock would be released when any code in this process closes
-    // the same file.
-    struct flock guard = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = PENDING_BYTE, .l_len = LOCK_BYTES};
     struct stat status;
     int rc = SQLITE_OK;
-    if (fcntl(fd, SET_LOCK, &guard) != 0) {
-        rc = SQLITE_BUSY;
+    if (set_lock(fd, F_WRLCK) != 0) {
+        rc = errno == EAGAIN || errno == EACCES ? SQLITE_BUSY : SQLITE_IOERR_LOCK;
     } else if (fstat(fd, &status) != 0) {
         rc = SQLITE_IOERR_FSTAT;
     } else if (status.st_size < RP_PAGE_SIZE) {
@@ -149,7 +157,7 @@ static int open_file(rp_file *file, int flags) {
         if (rc == SQLITE_OK && file->calls.fdatasync(file->calls.context, fd) != 0) rc = SQLITE_IOERR_FSYNC;
     }
     if (rc != SQLITE_OK) {
-        close(fd);
+        close_locked(fd);
         return rc;
     }
     atomic_store_explicit(&file->fd, fd, memory_order_release);
@@ -171,7 +179,7 @@ int rp_file_open(rp_file *file, const char *path, const rp_file_calls *calls) {
 
 void rp_file_close(rp_file *file) {
     int fd = atomic_exchange(&file->fd, -1);
-    if (fd >= 0) close(fd);
+    if (fd >= 0) close_locked(fd);
 }
 
 int rp_file_create(rp_file *file) {

@@ -49,9 +49,11 @@ final class Pager: @unchecked Sendable {
 
     private static func cannotOpen(_ path: String, _ result: Int32) -> EngineError {
         let reason =
-            result == SQLITE_BUSY
-            ? "another process has the file open; only the node may open its databases"
-            : String(cString: sqlite3_errstr(result))
+            switch result {
+            case SQLITE_BUSY: "another process has the file open; only the node may open its databases"
+            case SQLITE_IOERR | 15 << 8: "its file system cannot lock it"  // SQLITE_IOERR_LOCK
+            default: String(cString: sqlite3_errstr(result))
+            }
         return EngineError(code: UInt64(result), message: "cannot open the database \(path): \(reason)")
     }
 

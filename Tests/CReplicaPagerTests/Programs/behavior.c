@@ -1,10 +1,16 @@
 // Checks the documented behavior of include/replica_pager.h, case by case.
 
+#define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/uio.h>
 #include <unistd.h>
+
+#ifdef __linux__
+#include <sys/vfs.h>
+#endif
 
 #include "pager_programs.h"
 #include "support.h"
@@ -35,6 +41,17 @@ static int64_t count_in(sqlite3 *connection) {
     int64_t count = number_of(connection, "SELECT count(*) FROM t", &rc);
     OK(rc);
     return count;
+}
+
+// Returns a copy of the descriptor with which this process has opened a file, or -1 if there is none.
+static int duplicate_descriptor_of(const char *path) {
+    struct stat wanted, found;
+    EXPECT(stat(path, &wanted) == 0);
+    for (int fd = 0; fd < 65536; fd++) {
+        if (fstat(fd, &found) != 0 || found.st_ino != wanted.st_ino || found.st_dev != wanted.st_dev) continue;
+        return fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    }
+    return -1;
 }
 
 // Inserts rows that need about a page each.
@@ -77,7 +94,9 @@ static void opening_creates_nothing(const char *directory) {
     EXPECT(statistics_of(database).committed_frames == 0);
 
     // While the database is open, other connections are locked out. After it is closed, they see an ordinary SQLite
-    // database.
+    // database, even while a new child process has a copy of the descriptor.
+    int inherited = duplicate_descriptor_of(path);
+    EXPECT(inherited >= 0);
     sqlite3 *outside;
     OK(sqlite3_open_v2(path, &outside, SQLITE_OPEN_READWRITE, NULL));
     EXPECT(run(outside, "SELECT * FROM t") == SQLITE_BUSY);
@@ -88,6 +107,7 @@ static void opening_creates_nothing(const char *directory) {
     OK(rp_close(database));
     EXPECT(count_in(outside) == 1 && is_intact(outside));
     OK(sqlite3_close(outside));
+    close(inherited);
     free(path);
 }
 
@@ -506,6 +526,22 @@ static void many_frames(const char *directory) {
     free(path);
 }
 
+// Returns `false` for systems such as overlayfs and Darwin, where every read of the file may wait.
+static bool knows_cached_pages(int fd) {
+#ifdef RWF_NOWAIT
+    char byte;
+    struct iovec vector = {.iov_base = &byte, .iov_len = 1};
+    if (preadv2(fd, &vector, 1, 0, RWF_NOWAIT) == 1) return true;
+#endif
+#ifdef __linux__
+    struct statfs system;
+    return fstatfs(fd, &system) == 0 && system.f_type == 0x01021994; // tmpfs
+#else
+    (void)fd;
+    return false;
+#endif
+}
+
 // If the operating system can tell which pages are in its page cache, a connection that must not block fails to read
 // any other page.
 static void reads_can_avoid_blocking(const char *directory) {
@@ -520,6 +556,9 @@ static void reads_can_avoid_blocking(const char *directory) {
     checkpoint_all(database);
     int fd = open(path, O_RDWR);
     EXPECT(fsync(fd) == 0);
+    char first;
+    EXPECT(pread(fd, &first, 1, 0) == 1);
+    bool knows = knows_cached_pages(fd);
 #ifdef POSIX_FADV_DONTNEED
     bool forgotten = posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED) == 0;
 #else
@@ -529,12 +568,13 @@ static void reads_can_avoid_blocking(const char *directory) {
     rp_connection_set_blocking(reader, false);
     int rc = run(reader, "SELECT sum(length(a)) FROM t");
     EXPECT(rp_connection_take_would_block(reader) == (rc != SQLITE_OK));
-    EXPECT(rc == SQLITE_OK || forgotten);
+    EXPECT(knows ? rc == SQLITE_OK || forgotten : rc != SQLITE_OK);
     rp_connection_set_blocking(reader, true);
     OK(run(reader, "SELECT sum(length(a)) FROM t"));
     rp_connection_set_blocking(reader, false);
-    OK(run(reader, "SELECT sum(length(a)) FROM t"));
-    EXPECT(!rp_connection_take_would_block(reader));
+    rc = run(reader, "SELECT sum(length(a)) FROM t");
+    EXPECT(rp_connection_take_would_block(reader) == (rc != SQLITE_OK));
+    EXPECT(rc == SQLITE_OK || !knows);
     OK(sqlite3_close(reader));
     OK(sqlite3_close(writer));
     OK(rp_close(database));
