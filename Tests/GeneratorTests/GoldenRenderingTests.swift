@@ -1,5 +1,4 @@
 import Foundation
-import FoundationEssentials
 import Testing
 
 @testable import ProtocolGenerator

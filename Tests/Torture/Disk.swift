@@ -31,13 +31,16 @@ struct Disk: Sendable {
     }
 
     func fill() {
-        let descriptor = open(self.ballast, O_CREAT | O_WRONLY, 0o600)
-        guard descriptor >= 0 else { return }
-        defer { close(descriptor) }
-        var end = 0
-        for step in [64 << 20, 1 << 20, 4096] {
-            while posix_fallocate(descriptor, off_t(end), off_t(step)) == 0 { end += step }
-        }
+        // Other systems cannot mount such a disk.
+        #if os(Linux)
+            let descriptor = open(self.ballast, O_CREAT | O_WRONLY, 0o600)
+            guard descriptor >= 0 else { return }
+            defer { close(descriptor) }
+            var end = 0
+            for step in [64 << 20, 1 << 20, 4096] {
+                while posix_fallocate(descriptor, off_t(end), off_t(step)) == 0 { end += step }
+            }
+        #endif
     }
 
     func empty() { unlink(self.ballast) }
