@@ -1,11 +1,11 @@
 # Each target installs the packages that it needs, or prints what to install. `make help` shows the text after `##`.
 .PHONY: help demo example service test test-long lint format generate check-schema simulate torture crash-test
-.PHONY: check-api documentation compare-queries fuzz interop benchmark install install-c test-c soak
+.PHONY: check-api documentation compare-queries fuzz interop benchmark install install-c test-c soak check-platforms
 
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
 	@echo
-	@sed -n -E 's/^([a-z-]+):.*## (.*)/\1|\2/p' Makefile | awk -F '|' '{ printf "  %-14s%s\n", $$1, $$2 }'
+	@sed -n -E 's/^([a-z-]+):.*## (.*)/\1|\2/p' Makefile | awk -F '|' '{ printf "  %-17s%s\n", $$1, $$2 }'
 	@echo
 	@echo "Start with \"make demo\". The first build takes several minutes."
 
@@ -33,9 +33,9 @@ test: ## Build everything and run all tests
 	@scripts/install-dependencies sqlite sqlite-shell protobuf openssl $(if $(filter Linux,$(shell uname)),c-dqlite shell)
 	@scripts/test
 
-test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=40)
+test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=45)
 	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite micromamba browser
-	@scripts/test-long $(or $(MINUTES),40)
+	@scripts/test-long $(or $(MINUTES),45)
 
 lint: ## Check formatting and prose, and run the linters for other languages
 	@scripts/install-dependencies sqlite lint pip
@@ -58,6 +58,10 @@ check-schema: ## Check that schema/ is compatible with the released protocol
 check-api: ## Check that the public API is compatible with the releases
 	@scripts/install-dependencies sqlite protobuf python
 	@scripts/check-api
+
+check-platforms: ## Type-check the products for macOS and musl, and the tests for macOS, on Linux
+	@scripts/install-dependencies sqlite protobuf python pip
+	@scripts/check-platforms --tests
 
 documentation: ## Build the API reference of Dqlite and DqliteClient in .build/documentation
 	@scripts/install-dependencies sqlite python
