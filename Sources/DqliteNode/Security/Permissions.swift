@@ -86,12 +86,12 @@ struct Permissions: Equatable, Sendable {
 
     private static let typographicQuotes = "“”„‘’‚«»‹›`´"
 
-    /// Rights, negations, and words that only join or introduce others.
+    /// Rights, negations, and words that only join or introduce others. Likely names, such as `todo` and the codes of
+    /// countries, must stay valid.
     private static let keywords = Set(
         """
-        read write except excluding exclude without but not no never deny nor minus unless instead rather than only \
-        and or also of for to from in on by with as until since because if is was were are the this formerly \
-        previously replaces replaced removed todo fixme rem
+        read write except excluding exclude without but not no never deny minus unless instead rather than only and \
+        also for from with until since because was were the this formerly previously replaces replaced
         """.split(separator: " ").map(String.init))
 
     private static func isPlain(client name: Substring) -> Bool {
@@ -104,7 +104,7 @@ struct Permissions: Equatable, Sendable {
     private static func isPlain(database name: Substring, isLast: Bool) -> Bool {
         !(name.first.map("-–—!^~%=:|\\".contains) ?? false) && !name.hasSuffix("--") && !name.hasSuffix(":")
             && !name.contains { "#;()[]{}<>\"'".contains($0) || self.typographicQuotes.contains($0) }
-            && (isLast || !self.keywords.contains(name.lowercased()))
+            && (isLast || !self.keywords.contains(name.lowercased()) && !["TODO", "FIXME", "REM"].contains(name))
     }
 
     /// Splits a line at spaces and commas that are not in quotes, and drops its comment.

@@ -233,7 +233,7 @@
 
         @Test func unusualNamesAreGranted() throws {
             let names = ["a;b", "--a", "!a", "except", "write", "“a”", "(a)"]
-            let plain = ["a-b", "a.db", "_a", "t:1", "a@b", "a=b", "admin", "read"]
+            let plain = ["a-b", "a.db", "_a", "t:1", "a@b", "a=b", "todo", "in", "admin", "read"]
             let words = names.map { "'\($0)'" } + plain
             let list = try Self.parse("spiffe://a/b read \(words.joined(separator: " "))")
             for name in names + plain { #expect(list.right(of: "spiffe://a/b", for: name) == .read, "\(name)") }
