@@ -164,6 +164,8 @@ struct DqliteDatabaseTests {
                 var configuration = DqliteConfiguration(
                     members: addresses, address: addresses[index], dataDirectory: "\(path)/\(index)")
                 configuration.node.storage.checkpointIdleLimit = .milliseconds(10)
+                // The outcome of a write is unknown if its call ends before the next leader can tell it.
+                configuration.callTimeout = .seconds(60)
                 return Self.database(configuration)
             }
             try await Self.run(copies) {
