@@ -14,6 +14,7 @@ int dqlite_client_set_tls(
 
 #else
 
+#include <arpa/inet.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -82,10 +83,27 @@ static int load(struct tls *tls, struct dqlc_error *error) {
     return DQLITE_CLIENT_OK;
 }
 
+// A host name may end with a dot, but a name in a certificate or in a handshake does not.
+static size_t length_without_dot(const char *name) {
+    size_t length = strlen(name);
+    return length > 1 && name[length - 1] == '.' ? length - 1 : length;
+}
+
 static bool has_name(X509 *certificate, const char *name) {
     int result = X509_check_ip_asc(certificate, name, 0);
-    if (result == -2) result = X509_check_host(certificate, name, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL);
-    return result == 1;
+    if (result != -2) return result == 1;
+    size_t length = length_without_dot(name);
+    return X509_check_host(certificate, name, length, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
+}
+
+// Tells a proxy which server to choose. The handshake has no place for an IP address.
+static bool announce_name(const struct connection *connection) {
+    const char *host = connection->tls->server_name[0] ? connection->tls->server_name : connection->address.host;
+    struct in_addr address;
+    if (!host[0] || strchr(host, ':') || inet_pton(AF_INET, host, &address) == 1) return true;
+    char name[DQLC_ADDRESS_SIZE];
+    snprintf(name, sizeof name, "%.*s", (int)length_without_dot(host), host);
+    return SSL_set_tlsext_host_name(connection->ssl, name) == 1;
 }
 
 static bool has_expected_name(const struct connection *connection, X509 *certificate) {
@@ -125,7 +143,8 @@ static void *open_connection(void *context, int socket, const char *address) {
     connection->tls = tls;
     connection->ssl = SSL_new(tls->context);
     if (!connection->ssl || !dqlc_address_parse(address, &connection->address) ||
-        SSL_set_fd(connection->ssl, socket) != 1 || SSL_set_app_data(connection->ssl, connection) != 1) {
+        SSL_set_fd(connection->ssl, socket) != 1 || SSL_set_app_data(connection->ssl, connection) != 1 ||
+        !announce_name(connection)) {
         close_connection(connection);
         return NULL;
     }

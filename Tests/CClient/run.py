@@ -10,6 +10,8 @@ import os
 import pathlib
 import re
 import shlex
+import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -76,6 +78,20 @@ def test_with_sanitizers(dqlite):
         expect(tests.wait(), 0)
 
 
+def announced_name(command):
+    """Returns the name in a client's handshake, as a proxy sees it. PORT in the command stands for the proxy's port."""
+    names = []
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.sni_callback = lambda connection, name, context: names.append(name)
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        proxy.settimeout(TIME_LIMIT)
+        with started(*(str(word).replace(":PORT", f":{proxy.getsockname()[1]}") for word in command)):
+            while not names:
+                with contextlib.suppress(ssl.SSLError, ConnectionError), proxy.accept()[0] as connection:
+                    context.wrap_socket(connection, server_side=True)
+    return names[0]
+
+
 def test_tls(dqlite):
     print("TLS")
     run(dqlite, "certificates", "tls", "--nodes", "127.0.0.1,localhost", "--client", "shop,reader")
@@ -88,14 +104,18 @@ def test_tls(dqlite):
         output = run("./tests", "tls", address, f"{client}.crt", f"{client}.key", ca, name, limit)
         assert expected in output, f"expected {expected!r}, but got {output!r}"
 
+    def files(name):
+        return [f"--tls-certificate=tls/{name}.crt", f"--tls-key=tls/{name}.key", "--tls-ca=tls/ca.crt"]
+
     def flags(name):
-        return [f"--tls-certificate=tls/{name}.crt", f"--tls-key=tls/{name}.key", "--tls-ca=tls/ca.crt", *CALM]
+        return [*files(name), *CALM]
 
     with Cluster(dqlite, *flags("named"), "--permissions=permissions", size=2) as cluster:
         # The follower names the leader by an address that the certificate lacks.
         follower = cluster.addresses[1].replace("127.0.0.1", "localhost")
         check("success", follower)
         check("success", cluster.members, name="localhost")
+        check("success", cluster.members, name="localhost.")
         check("wrong name", cluster.members)
         check("not authorized", follower, client="tls/reader")
         check("from another authority", cluster.members, ca="other/ca.crt")
@@ -103,6 +123,13 @@ def test_tls(dqlite):
         check("cannot use missing.crt", follower, client="missing")
     with Cluster(dqlite, size=1) as cluster:
         check("does not use TLS", cluster.members)
+    for host, name, announced in [
+        ("localhost", "", "localhost"), ("127.0.0.1", "db.example.", "db.example"), ("127.0.0.1", "", None),
+    ]:
+        in_c = ["./tests", "tls", f"{host}:PORT", "tls/shop.crt", "tls/shop.key", "tls/ca.crt", name, "120000"]
+        in_swift = [dqlite, "sql", f"--members={host}:PORT", *files("shop"), "shop", "SELECT 1"]
+        expect(announced_name(in_c), announced)
+        expect(announced_name(in_swift + [f"--tls-server-name={name}"] * bool(name)), announced)
     with Cluster(dqlite, *flags("node")) as cluster:
         print("secure.go")
         run("go", "build", "-o", "secure", example("secure.go", cluster),
@@ -187,14 +214,13 @@ def test_other_languages(dqlite, python):
 def main():
     sys.stdout.reconfigure(line_buffering=True)
     dqlite, *python = map(os.path.abspath, sys.argv[1:])
-    with_tls = os.path.abspath(os.environ.get("PROGRAM_WITH_TLS", dqlite))
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
         if python:
             test_other_languages(dqlite, python[0])
         else:
             test_with_sanitizers(dqlite)
-            test_tls(with_tls)
+            test_tls(dqlite)
             test_examples(dqlite, test_installation())
 
 

@@ -54,10 +54,13 @@ package struct TLSCertificate: Sendable {
     /// Compares as RFC 9525 describes: a wildcard stands for the first label of a name.
     package func isValid(forHost host: String) -> Bool {
         if let address = Self.canonicalAddress(host) { return self.hosts.contains(address) }
-        let host = (host.hasSuffix(".") ? String(host.dropLast()) : host).lowercased()
+        let host = Self.withoutFinalDot(host).lowercased()
         let wildcard = host.firstIndex(of: ".").map { "*" + host[$0...] }
         return self.hosts.lazy.map { $0.lowercased() }.contains { $0 == host || $0 == wildcard }
     }
+
+    /// A host name may end with a dot, but a name in a certificate or in a handshake does not.
+    static func withoutFinalDot(_ host: String) -> String { host.hasSuffix(".") ? String(host.dropLast()) : host }
 
     /// Returns the 4 or 16 bytes of an IP address, or `nil` if the text is none.
     package static func addressBytes(_ text: String) -> [UInt8]? {

@@ -138,7 +138,9 @@ package final class TLSContext: Sendable {
                     guard channel.isActive else { throw ChannelError.ioOnClosedChannel }
                     let encryption = try NIOSSLClientHandler(
                         context: isForPeer ? self.forPeers : self.forClients,
-                        serverHostname: names.first.flatMap { TLSCertificate.addressBytes($0) == nil ? $0 : nil })
+                        serverHostname: names.first.flatMap {
+                            TLSCertificate.addressBytes($0) == nil ? TLSCertificate.withoutFinalDot($0) : nil
+                        })
                     try channel.pipeline.syncOperations.addHandlers(
                         encryption, TLSOutcomeHandler(encryption, self, isAccepting: false, established: established))
                     try channel.syncOptions?.setOption(.autoRead, value: true)
