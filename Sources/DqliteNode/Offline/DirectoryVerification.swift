@@ -39,6 +39,7 @@ package struct DirectoryVerification: Sendable {
         }
         self.problems += data.problems
         for key in data.databases { try self.check(StoredDatabase(key, in: data)) }
+        self.notes += data.systemFiles.map { "\(data.databasesPath)/\($0) is not a database; it was not checked" }
         if try SnapshotFiles.exists(directory.damaged) {
             self.notes.append("\(path)/damaged has the files that the node is replacing; they were not checked")
         }

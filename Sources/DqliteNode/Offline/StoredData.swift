@@ -36,6 +36,8 @@ struct StoredData {
     private(set) var problems: [String] = []
     /// The names of the files among the databases.
     private(set) var files: [DatabaseKey] = []
+    /// The names of the files among the databases that the system has put there, and that the log does not know.
+    private(set) var systemFiles: [String] = []
 
     /// - Parameters:
     ///   - path: Returns the path of `log`, `databases`, or `checksums`.
@@ -59,6 +61,15 @@ struct StoredData {
             self.problems.append(error.message)
         }
         for run in self.log.runs.indices where !self.isSnapshot { try self.readChanges(in: run) }
+        let unknown = self.files.filter { self.checkpoints[$0] == nil && self.changes[$0] == nil }
+        self.systemFiles = unknown.map(\.name).filter(Self.isSystemName)
+        self.files.removeAll { [names = self.systemFiles] in names.contains($0.name) }
+    }
+
+    /// Whether file managers or network file systems create files with such a name.
+    private static func isSystemName(_ name: String) -> Bool {
+        [".DS_Store", ".directory", "Thumbs.db", "desktop.ini"].contains(name)
+            || ["._", ".nfs", ".fuse_hidden"].contains(where: name.hasPrefix)
     }
 
     /// The index of the last readable entry.

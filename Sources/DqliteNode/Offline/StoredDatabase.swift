@@ -31,7 +31,7 @@ struct StoredDatabase {
     init(_ key: DatabaseKey, in data: StoredData) {
         let path = "\(data.databasesPath)/\(key.name)"
         let changes = data.changes[key] ?? []
-        // Release 5f52dc9 keeps one record for all Unicode forms of a name.
+        // Release 0.2.0 keeps one record for all Unicode forms of a name.
         let record =
             data.checkpoints[key] ?? data.checkpoints.first { $0.key.name == key.name && $0.value.digest == 0 }?.value
         let saved = data.isSnapshot ? nil : PageChecksums(contentsOf: "\(data.checksumsPath)/\(key.name)")

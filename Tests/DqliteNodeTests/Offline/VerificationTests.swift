@@ -32,6 +32,12 @@ struct VerificationTests {
                     try node.write(bytes, to: name)
                 }
             }
+            for name in [".DS_Store", ".nfs000000000012d68700000001", "._test"] {
+                for folder in [".", "log", "checksums", "databases"] { try node.write([1], to: "\(folder)/\(name)") }
+                let result = try node.verify()
+                #expect(result.problems == [] && result.databaseCount == 1)
+                #expect(result.notes.contains { $0.contains("databases/\(name) is not a database") })
+            }
             try node.write(older, to: "databases/foreign")
             #expect(try node.verify().problems.map { $0.contains("databases/foreign was not written by") } == [true])
         }
