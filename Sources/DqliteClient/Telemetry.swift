@@ -1,4 +1,5 @@
 import CoreMetrics
+import DqliteMembership
 import NIOCore
 import Tracing
 
@@ -11,15 +12,22 @@ final class Telemetry: Sendable {
     /// The number of characters of a statement that a span contains at most.
     private static let maximumTextLength = 2000
 
+    /// The span of the innermost call.
+    @TaskLocal private static var span: (any Span)?
+
     private let tracer: (any Tracer)?
     private let factory: any MetricsFactory
     private let metrics: [Operation: (calls: Counter, duration: CoreMetrics.Timer)]
+    /// The time of each statement, under the name that OpenTelemetry's conventions give it.
+    private let operationDuration: CoreMetrics.Timer
 
     /// Returns `nil` if the program has neither a tracer nor metrics, so that calls cost nothing extra.
     init?() {
         let (tracer, factory) = (InstrumentationSystem.tracer, MetricsSystem.factory)
         if tracer is NoOpTracer, factory is NOOPMetricsHandler { return nil }
         (self.tracer, self.factory) = (tracer is NoOpTracer ? nil : tracer, factory)
+        self.operationDuration = Timer(
+            label: "db.client.operation.duration", dimensions: [("db.system.name", "sqlite")], factory: factory)
         self.metrics = Dictionary(
             uniqueKeysWithValues: Operation.allCases.map { operation in
                 let dimensions = [("operation", operation.rawValue)]
@@ -43,12 +51,15 @@ final class Telemetry: Sendable {
             attributes["db.query.text"] = sql.map { String($0.prefix(Self.maximumTextLength)) }
         }
         defer {
+            let nanoseconds = (NIODeadline.now() - start).nanoseconds
             self.metrics[operation]?.calls.increment()
-            self.metrics[operation]?.duration.recordNanoseconds((NIODeadline.now() - start).nanoseconds)
+            self.metrics[operation]?.duration.recordNanoseconds(nanoseconds)
+            if operation != .transaction { self.operationDuration.recordNanoseconds(nanoseconds) }
         }
         let result = await ServiceContext.$current.withValue(span?.context ?? .current) {
-            () -> Result<Value, Failure> in
-            do throws(Failure) { return .success(try await body()) } catch { return .failure(error) }
+            await Self.$span.withValue(span) { () -> Result<Value, Failure> in
+                do throws(Failure) { return .success(try await body()) } catch { return .failure(error) }
+            }
         }
         let now = DefaultTracerClock.now
         let end: @Sendable ((any Error)?) -> Void = { error in
@@ -64,6 +75,15 @@ final class Telemetry: Sendable {
         return try result.get()
     }
 
+    /// Records that the current call sends a request to a node. After retries, the span names the last one.
+    func willSend(to address: DqliteAddress) {
+        guard self.tracer != nil else { return }
+        Self.span?.updateAttributes { attributes in
+            attributes["server.address"] = address.host ?? address.description
+            attributes["server.port"] = address.port
+        }
+    }
+
     /// Records only the kind of an error, because messages can contain data.
     private func record(_ error: any Error, of operation: Operation, in span: (any Span)?) {
         let known = error as? DqliteError
@@ -73,6 +93,7 @@ final class Telemetry: Sendable {
         span?.setStatus(SpanStatus(code: .error))
         span?.updateAttributes { attributes in
             attributes["error.type"] = kind
+            attributes["db.response.status_code"] = known?.server.map { "\($0.extendedResultCode)" }
             attributes["dqlite.outcome"] = known.map { "\($0.outcome)" }
         }
     }

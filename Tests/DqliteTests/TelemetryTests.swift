@@ -10,9 +10,9 @@ struct TelemetryTests {
     @Test func callsCreateSpansAndMetricsWithoutValues() async throws {
         let (tracer, metrics) = (InMemoryTracer(), TestMetrics())
         let secret = "correct horse"
-        try await withTracer(tracer) {
+        let address = try await withTracer(tracer) {
             try await withMetricsFactory(metrics) {
-                try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, database in
+                try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { cluster, database in
                     try await database.execute("CREATE TABLE t (text TEXT UNIQUE)")
                     tracer.clearFinishedSpans()
                     try await database.withTransaction { transaction in
@@ -22,6 +22,7 @@ struct TelemetryTests {
                     _ = try? await database.execute("INSERT INTO t VALUES (\(secret))")
                     // SQLite's message quotes the parameter.
                     _ = try? await database.query("SELECT '{}' ->> \("$" + secret)")
+                    return cluster.addresses[0]
                 }
             }
         }
@@ -35,6 +36,15 @@ struct TelemetryTests {
         #expect(spans[0].attributes.get("db.namespace") == .string("test"))
         #expect(spans.map { $0.status?.code } == [nil, nil, nil, .error, .error])
         #expect(spans[3].attributes.get("error.type") == .string("SQLITE_CONSTRAINT_UNIQUE"))
+        #expect(spans[3].attributes.get("db.response.status_code") == .string("2067"))
+        for span in [spans[0], spans[1], spans[3]] {
+            #expect(span.attributes.get("server.address") == address.host.map { .string($0) })
+            #expect(span.attributes.get("server.port") == address.port.map { .int64(Int64($0)) })
+        }
+        let timers = ["query", "execute"].map { [("operation", $0)] }
+        let statements = try timers.flatMap { try metrics.expectTimer("dqlite_client_call_duration", $0).values }
+        let conventional = try metrics.expectTimer("db.client.operation.duration", [("db.system.name", "sqlite")])
+        #expect(statements.count >= 5 && conventional.values.sorted() == statements.sorted())
         #expect(!String(reflecting: spans).contains(secret))
 
         #expect(try metrics.expectCounter("dqlite_client_calls", [("operation", "execute")]).totalValue == 3)

@@ -380,7 +380,8 @@ public final class DqliteConnection: DqliteQueryable {
     var requester: Requester { self.requester(inTransaction: false) }
 
     func requester(inTransaction: Bool) -> Requester {
-        Requester(
+        self.link.telemetry?.willSend(to: self.address)
+        return Requester(
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
             inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
             database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.servesLocalReads)

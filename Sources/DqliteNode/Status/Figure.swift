@@ -51,9 +51,11 @@ struct Figure: Sendable {
             label: "dqlite_node_backup_failed", "1 if a scheduled backup has failed since the last complete one",
             value: { $0.backupError.isEmpty ? 0 : 1 }),
         Figure(
-            label: "dqlite_node_certificate_expiry_seconds",
-            "When the node's certificate or its authority expires, in seconds since 1970",
-            value: { $0.certificateExpiry == 0 ? nil : Double($0.certificateExpiry) }),
+            label: "dqlite_node_certificate_expiry_timestamp_seconds",
+            "When the node's certificate or its authority expires, in seconds since 1970", value: Self.expiry),
+        Figure(
+            label: "dqlite_node_certificate_expiry_seconds", "The older name of the time of expiry",
+            value: Self.expiry),
         Figure(
             label: "dqlite_node_has_security_warning",
             "1 if a certificate expires soon, or the node cannot use a changed certificate or list of permissions",
@@ -65,6 +67,10 @@ struct Figure: Sendable {
             label: "dqlite_member_lag_entries", "The number of committed entries that a member lacks",
             member: { Double($0.lag) }),
     ]
+
+    private static func expiry(_ report: NodeReport) -> Double? {
+        report.certificateExpiry == 0 ? nil : Double(report.certificateExpiry)
+    }
 }
 
 extension DqliteNode {
