@@ -57,8 +57,9 @@ spec:
             - { name: http, containerPort: 8080 }
           env:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
-            - { name: DQLITE_ADDRESS, value: "[$(POD_IP)]:9001" }
-            - { name: DQLITE_HTTP, value: "[$(POD_IP)]:8080" }
+            - { name: DQLITE_ADDRESS, value: "[::]:9001" }
+            - { name: DQLITE_ADVERTISE, value: "[$(POD_IP)]:9001" }
+            - { name: DQLITE_HTTP, value: "[::]:8080" }
             - { name: DQLITE_MEMBERS, value: "dqlite-nodes:9001" }
             - { name: DQLITE_MEMBER_COUNT, value: "3" }
             - { name: DQLITE_DATA, value: "/var/lib/dqlite/data" }

@@ -57,7 +57,9 @@ import Testing
             }
             let settings = try NodeSettings.program(flags: [:], variables: variables)
             try settings.node.validate()
-            #expect(settings.node.address.host == address && settings.memberCount == 3 && settings.warnings.isEmpty)
+            // A forwarded port arrives on the pod's loopback address.
+            #expect(settings.node.address.host == "::" && settings.node.advertisedAddress?.host == address)
+            #expect(settings.memberCount == 3 && settings.warnings.isEmpty)
         }
     }
 }
