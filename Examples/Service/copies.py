@@ -7,6 +7,8 @@ import sys
 import time
 from typing import NamedTuple
 
+PROGRAM = sys.argv[1] if len(sys.argv) > 1 else ".build/service/debug/Service"
+
 
 class Reply(NamedTuple):
     status: int
@@ -28,9 +30,15 @@ class Copy:
         self.killed: list[subprocess.Popen[bytes]] = []
 
     def start(self) -> None:
-        program = sys.argv[1] if len(sys.argv) > 1 else ".build/service/debug/Service"
         with open(self.log, "a") as log:
-            self.process = subprocess.Popen([program], env=self.environment, stdout=log, stderr=log)
+            self.process = subprocess.Popen([PROGRAM], env=self.environment, stdout=log, stderr=log)
+
+    def expect_rejection(self, setting: str, value: str) -> None:
+        """Checks that a bad setting ends the program with a message that names it, and not with a crash."""
+        environment = self.environment | {setting: value}
+        result = subprocess.run([PROGRAM], env=environment, capture_output=True, text=True, timeout=60)
+        if result.returncode != 1 or setting not in result.stderr.rpartition("error: ")[2]:
+            sys.exit(f"{setting}={value} ended with status {result.returncode}:\n{result.stderr}")
 
     def kill(self) -> None:
         if hasattr(self, "process"):

@@ -1,20 +1,41 @@
+import DqliteTesting
 import Foundation
+import TestSupport
 import Testing
 
-@Suite struct ReadmeTests {
-    /// `scripts/service` compiles the example, so the code in README.md compiles, too.
-    @Test func readmeShowsPartsOfExample() throws {
-        let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent()
-        let readme = try String(contentsOf: root.appending(path: "README.md"), encoding: .utf8)
-        let example = try String(
-            contentsOf: root.appending(path: "Examples/Service/Sources/Service/Service.swift"), encoding: .utf8)
-        // README.md shows a route without its indentation.
-        let lines = example.split(separator: "\n", omittingEmptySubsequences: false)
-        let dedented = lines.map { $0.hasPrefix("    ") ? $0.dropFirst(4) : $0 }.joined(separator: "\n")
-        let beginning = try #require(readme.firstMatch(of: /(?s)```swift\n(import Dqlite\n.*?)```/))
-        #expect(beginning.1.contains("@main") && example.contains(beginning.1))
-        let route = try #require(readme.firstMatch(of: /(?s)```swift\n(router\..*?)```/))
-        #expect(dedented.contains(route.1))
+@Suite(.timeLimit(.minutes(2)))
+struct ReadmeTests {
+    /// `scripts/service` compiles the service, so its code in README.md compiles, too.
+    @Test func readmeShowsProgramsThatRun() throws {
+        let files = [
+            "Examples/Service/Sources/Service/Service.swift", "Tests/DqliteTests/ReadmeClient.swift",
+            "schema/dqlite/client.proto",
+        ]
+        let page = try DocumentationPage("README.md")
+        let whole = page.examples.filter { $0.language == "proto" || $0.code.hasPrefix("import ") }
+        #expect(whole.count == files.count)
+        #expect(try Set(page.examples(in: ["swift", "proto"], missingFrom: files)).isDisjoint(with: whole))
+    }
+
+    @Test func readmeShowsUsesOfGeneratedCode() throws {
+        let files = [
+            "DqliteNode/Clients/LocalResponse.swift", "DqliteClient/Connection/DqliteConnection+Cluster.swift",
+            "CDqliteProtocol/include/dqlite/client.pb-c.h",
+        ]
+        let rows = try DocumentationPage.table(after: "## One schema for the node and its clients", in: "README.md")
+        #expect(rows.count == files.count)
+        for (row, file) in zip(rows, files) {
+            #expect(try DocumentationPage.read("Sources/" + file).contains(row[2].dropFirst().dropLast()), "\(row)")
+        }
+    }
+
+    @Test func clientCountsVisitsAcrossFailover() async throws {
+        try await DqliteTestCluster.with { cluster in
+            let seeds = cluster.addresses
+            #expect(try await countVisit(to: "/", seeds: seeds) == 1)
+            try await cluster.kill(cluster.leader())
+            #expect(try await countVisit(to: "/", seeds: seeds) == 2)
+            #expect(try await countVisit(to: "/o'clock", seeds: seeds) == 1)
+        }
     }
 }

@@ -36,6 +36,15 @@ struct SwiftGuideTests {
             INSERT INTO search VALUES ('Flann O''Brien'), ('Ubik');
             """)
 
+    @Test func rowSurvivesKilledLeader() async throws {
+        let migrations = DqliteMigrations([Self.setup])
+        try await DqliteTestCluster.with(migrations: migrations) { cluster, database in
+            try await database.execute("INSERT INTO book (title) VALUES ('Kindred')")
+            try await cluster.kill(cluster.leader())
+            #expect(try await database.value("SELECT count(*) FROM book WHERE title = 'Kindred'", as: Int.self) == 1)
+        }
+    }
+
     private func withDatabase(_ body: (DqliteClient) async throws -> Void) async throws {
         let migrations = DqliteMigrations([Self.setup])
         try await DqliteTestCluster.with(nodes: 1, migrations: migrations) { try await body($1) }

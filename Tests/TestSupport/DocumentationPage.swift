@@ -64,7 +64,8 @@ package struct DocumentationPage: Sendable {
         text.split(separator: "\n").map { $0.drop { $0 == " " } }.filter { !$0.isEmpty }
     }
 
-    private static func read(_ path: String) throws -> String {
+    /// Returns the text of a file, whose path starts at the root of the repository.
+    package static func read(_ path: String) throws -> String {
         let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
             .deletingLastPathComponent()
         return try String(contentsOf: root.appending(path: path), encoding: .utf8)

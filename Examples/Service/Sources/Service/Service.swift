@@ -8,19 +8,25 @@ import Foundation
 import Hummingbird
 
 @main struct Service {
-    static func main() async throws {
+    static func main() async {
         // Neither a stalled reader of the log nor SIGHUP may stop the node.
         DqliteLogOutput.bootstrap()
         signal(SIGHUP, SIG_IGN)
         // An imported SQLite file already has the table of the first migration.
         let migrations = Migrations.all.assumingApplied(through: "0001_create_bookmark")
         let database = DqliteDatabase("bookmarks", configuration: .environment(), migrations: migrations)
-        let port = ProcessInfo.processInfo.environment["PORT"].flatMap { Int($0) } ?? 8080
+        let port = ProcessInfo.processInfo.environment["PORT"] ?? "8080"
+        guard let port = UInt16(port) else { fail("PORT must be a number up to 65535, not \"\(port)\"") }
         var app = Application(
-            router: routes(database), configuration: .init(address: .hostname("127.0.0.1", port: port)))
+            router: routes(database), configuration: .init(address: .hostname("127.0.0.1", port: Int(port))))
         app.addServices(database)
         app.beforeServerStarts { try await database.waitUntilReady() }
-        try await app.runService()
+        do { try await app.runService() } catch { fail("\(error)") }
+    }
+
+    static func fail(_ message: String) -> Never {
+        FileHandle.standardError.write(Data("error: \(message)\n".utf8))
+        exit(1)
     }
 }
 
