@@ -4,7 +4,7 @@ internal import DqliteRaft
 /// The manifest records what the log must contain at least. The segments alone cannot show that the first or the last
 /// one is missing, or that a file was replaced by an older copy.
 ///
-/// It never claims more than is durable, so a crash cannot cause a false alarm. Release 5f52dc9 does not update it.
+/// It never claims more than is durable, so a crash cannot cause a false alarm. Release 0.2.0 does not update it.
 /// After that release has run, everything in the manifest still holds, except that old segments may be gone.
 extension LogManifest: TwinContent {
     static var fileName: String { "manifest" }

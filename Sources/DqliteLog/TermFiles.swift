@@ -4,7 +4,7 @@ internal import DqliteRaft
 /// The two files that contain the term and vote.
 struct TermFiles: Sendable {
     static let names = TermAndVote.fileNames
-    /// The distance between the versions of a log that maintains its manifest. Release 5f52dc9 knows no manifest. It
+    /// The distance between the versions of a log that maintains its manifest. Release 0.2.0 knows no manifest. It
     /// adds one to the version for each write, and writes both files before it removes a segment.
     private static let stride: UInt64 = 1 << 24
 

@@ -19,7 +19,7 @@ import Testing
         }.joined()
     }
 
-    /// Without space for a manifest, the log writes the same bytes as release 5f52dc9. The manifest changes only the
+    /// Without space for a manifest, the log writes the same bytes as release 0.2.0. The manifest changes only the
     /// versions of the term files.
     @Test(arguments: [false, true]) func filesMatchGoldenFiles(hasManifest: Bool) throws {
         let disk = SimulatedDisk(seed: 5)

@@ -108,7 +108,7 @@ import Testing
         #expect(try Self.damagedFile(history.files.filter { !$0.key.hasPrefix("manifest") }) == "manifest-1")
     }
 
-    /// Opens a log as release 5f52dc9 does, which ignores the manifest, and adds and removes segments.
+    /// Opens a log as release 0.2.0 does, which ignores the manifest, and adds and removes segments.
     static func runRelease(on files: Files) throws -> Files {
         let disk = SimulatedDisk(seed: 1)
         disk.files = files

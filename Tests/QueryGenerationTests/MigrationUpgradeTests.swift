@@ -1,7 +1,7 @@
 import DqliteClient
 import Testing
 
-/// Runs a program of commit 5f52dc9 beside a program that is built from the same files today.
+/// Runs a program of release 0.2.0 beside a program that is built from the same files today.
 @Suite(.timeLimit(.minutes(2))) struct MigrationUpgradeTests {
     private static let files = [
         "0001_office.up.sql": "\u{feff}CREATE TABLE office (\r\n  city TEXT\r\n);\r\n\r\n",
