@@ -7,7 +7,7 @@ help: ## List these targets
 	@echo
 	@sed -n -E 's/^([a-z-]+):.*## (.*)/\1|\2/p' Makefile | awk -F '|' '{ printf "  %-17s%s\n", $$1, $$2 }'
 	@echo
-	@echo "Start with \"make demo\". The first build takes several minutes."
+	@echo "Start with \"make demo\". The first build takes a few minutes."
 
 demo: ## Run three nodes that crash and restart, and check that no acknowledged row is lost
 	@scripts/install-dependencies sqlite
@@ -33,9 +33,9 @@ test: ## Build everything and run all tests
 	@scripts/install-dependencies sqlite sqlite-shell protobuf openssl $(if $(filter Linux,$(shell uname)),c-dqlite shell)
 	@scripts/test
 
-test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=45)
-	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite micromamba browser
-	@scripts/test-long $(or $(MINUTES),45)
+test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=50)
+	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite c-client openssl micromamba browser
+	@scripts/test-long $(or $(MINUTES),50)
 
 lint: ## Check formatting and prose, and run the linters for other languages
 	@scripts/install-dependencies sqlite lint pip

@@ -340,7 +340,7 @@ let package = Package(
             exclude: ["Fixtures"], swiftSettings: settings),
         .testTarget(
             name: "GeneratorTests",
-            dependencies: ["DqliteProtocol", "DqliteWire", "GoldenMessages", "ProtocolGenerator"],
+            dependencies: ["DqliteProtocol", "DqliteWire", "GoldenMessages", "ProtocolGenerator", "TestSupport"],
             exclude: ["Schema", "SchemaEvolutionProgram.txt"], swiftSettings: settings),
         // Compares inferred types with the results of random statements.
         .executableTarget(
@@ -457,3 +457,10 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+// For a filtered run, `scripts/test` names test targets and files to omit, as `TARGET` or `TARGET/PATH`.
+for name in Context.environment["SWIFT_DQLITE_OMITTED_TESTS"]?.split(separator: " ") ?? [] {
+    let parts = name.split(separator: "/", maxSplits: 1).map(String.init)
+    if parts.count == 1 { package.targets.removeAll { $0.name == parts[0] } }
+    package.targets.first { $0.name == parts[0] }?.exclude.append(parts[1])
+}

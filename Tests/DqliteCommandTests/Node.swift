@@ -12,10 +12,7 @@ struct Node {
         var errors = ""
     }
 
-    /// The program is next to the test bundle or in a parent directory.
-    static let program =
-        ["", "../", "../../", "../../../"].map { ServerProcess.binaries.path + "/" + $0 + "dqlite" }
-        .first(where: FileManager.default.isExecutableFile) ?? "dqlite"
+    static let program = BuiltProgram.url("dqlite").path(percentEncoded: false)
 
     let folder: String
     let address: String

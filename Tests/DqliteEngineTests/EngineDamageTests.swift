@@ -147,10 +147,9 @@ import Testing
             let index = LogIndex(UInt64(leader.log.now.entries.count))
             digests[index] = leader.engine.digests(at: index)
             let file = try leader.dump("test").get().files[0].content
-            let checksums = stride(from: 0, to: file.count, by: 4096).map { offset in
-                file[offset..<offset + 4096].withUnsafeBytes {
-                    PageChecksums.checksum(of: $0, number: UInt32(offset / 4096 + 1))
-                }
+            let checksums = stride(from: 0, to: file.count, by: 4096).map { (offset: Int) -> UInt32 in
+                let number = UInt32(offset / 4096) + 1
+                return file[offset..<offset + 4096].withUnsafeBytes { PageChecksums.checksum(of: $0, number: number) }
             }
             #expect(digests[index] == [DatabaseKey("test"): PageChecksums(values: checksums).digest])
         }

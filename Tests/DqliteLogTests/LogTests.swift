@@ -155,16 +155,7 @@ import Testing
 
     /// A process is killed repeatedly while it appends entries.
     @Test func killedProcessLosesNoReportedEntry() throws {
-        let tool =
-            Bundle.allBundles.map(\.bundleURL).map { $0.deletingLastPathComponent() }
-            .map { $0.appending(path: "log-benchmark") } + [
-                URL(filePath: CommandLine.arguments[0])
-                    .deletingLastPathComponent().appending(path: "log-benchmark")
-            ]
-        guard let program = tool.first(where: { FileManager.default.isExecutableFile(atPath: $0.path) }) else {
-            Issue.record("log-benchmark is not built")
-            return
-        }
+        let program = BuiltProgram.url("log-benchmark")
         try Self.withDirectory { path in
             var reported: UInt64 = 0
             var random = SeededRandom(seed: 11)

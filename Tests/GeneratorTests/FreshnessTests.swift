@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @Suite struct FreshnessTests {
@@ -90,6 +91,7 @@ extension Checkout {
                 at: copy.root.appending(path: folder), withIntermediateDirectories: true)
         }
         return try Self.run(
-            ["scripts/generate", "--root", copy.root.path, "--generator", Self.generator().path], in: Self.root)
+            ["scripts/generate", "--root", copy.root.path, "--generator", BuiltProgram.url("ProtocolGenerator").path],
+            in: Self.root)
     }
 }

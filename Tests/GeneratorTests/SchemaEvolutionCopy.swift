@@ -96,19 +96,6 @@ enum Checkout {
             .filter { $0.hasSuffix(".proto") }.sorted().map { "schema/dqlite/\($0)" }
     }
 
-    /// Returns the generator that was built with the tests. A test cannot build it, because `swift build` would wait
-    /// for the surrounding `swift test`.
-    static func generator() throws -> URL {
-        let candidates =
-            [Bundle.main.bundleURL, URL(filePath: CommandLine.arguments[0]).deletingLastPathComponent()]
-            + Bundle.allBundles.map { $0.bundleURL.deletingLastPathComponent() }
-            + [Self.root.appending(path: ".build/debug")]
-        let found = candidates.map { $0.appending(path: "ProtocolGenerator") }.first {
-            FileManager.default.isExecutableFile(atPath: $0.path)
-        }
-        return try #require(found, "ProtocolGenerator is not built; run `swift build --product ProtocolGenerator`")
-    }
-
     /// Runs a program and returns its exit status and its output, including standard error.
     static func run(_ command: [String], in folder: URL) throws -> (status: Int32, output: String) {
         let process = Process()

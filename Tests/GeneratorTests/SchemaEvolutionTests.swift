@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import ProtocolGenerator
@@ -9,7 +10,10 @@ import Testing
     /// Runs `scripts/check-schema` on a copy.
     private func check(_ copy: SchemaCopy, _ options: String...) throws -> (status: Int32, output: String) {
         try Checkout.run(
-            ["scripts/check-schema", "--root", copy.root.path, "--generator", Checkout.generator().path] + options,
+            [
+                "scripts/check-schema", "--root", copy.root.path, "--generator",
+                BuiltProgram.url("ProtocolGenerator").path,
+            ] + options,
             in: Checkout.root)
     }
 

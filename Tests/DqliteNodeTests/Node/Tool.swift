@@ -1,19 +1,11 @@
 import DqliteNode
 import Foundation
+import TestSupport
 import Testing
 
 /// The program `dqlite` from the same build as the tests.
 enum Tool {
-    static let url: URL = {
-        // The program is next to the test bundle or in a parent directory.
-        var directory = URL(fileURLWithPath: CommandLine.arguments[0]).deletingLastPathComponent()
-        for _ in 0..<4 {
-            let candidate = directory.appendingPathComponent("dqlite")
-            if FileManager.default.isExecutableFile(atPath: candidate.path) { return candidate }
-            directory.deleteLastPathComponent()
-        }
-        return directory.appendingPathComponent("dqlite")
-    }()
+    static let url = BuiltProgram.url("dqlite")
 
     /// - Parameters:
     ///   - descriptors: The maximum number of open file descriptors, or `nil` to keep the current limit.
