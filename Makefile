@@ -60,7 +60,7 @@ check-api: ## Check that the public API is compatible with the releases
 	@scripts/check-api
 
 check-platforms: ## Type-check the products for macOS and musl, and the tests for macOS, on Linux
-	@scripts/install-dependencies sqlite protobuf python pip
+	@scripts/install-dependencies sqlite protobuf python pip openssl
 	@scripts/check-platforms --tests
 
 documentation: ## Build the API reference of Dqlite and DqliteClient in .build/documentation

@@ -402,7 +402,7 @@ let package = Package(
             name: "DqliteLogTests",
             dependencies: [
                 "DqliteLog", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire", "LogSimulation",
-                "TestSupport", "log-benchmark",
+                "TestSupport",
             ],
             exclude: ["Golden"], swiftSettings: settings),
         .testTarget(

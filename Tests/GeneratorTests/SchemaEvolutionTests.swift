@@ -149,10 +149,14 @@ import Testing
     func errorsOfProtocContainThePosition(old: String, new: String, token: String, error: String) throws {
         let copy = try SchemaCopy(of: .fixture)
         try copy.replace(old, with: new, in: "value.proto")
-        let position = try copy.position(of: token, in: new, of: "value.proto")
+        // Newer versions of protoc point to the reserved number instead of the field.
+        let positions = try [
+            copy.position(of: token, in: new, of: "value.proto"),
+            copy.position(of: "6", in: "reserved 6 to 8", of: "value.proto"),
+        ]
         for result in try [Checkout.generate(in: copy), self.check(copy)] {
             #expect(result.status != 0)
-            #expect(result.output.contains("\(position): error: \(error)\n"), "\(result.output)")
+            #expect(positions.contains { result.output.contains("\($0): error: \(error)\n") }, "\(result.output)")
         }
     }
 

@@ -33,6 +33,16 @@ enum Tool {
         return (process, output, errors)
     }
 
+    /// Runs the program until it exits.
+    static func result(of arguments: [String]) throws -> (status: Int32, output: String, errors: String) {
+        let (process, output, errors) = try self.start(arguments)
+        let texts = [output, errors].map {
+            String(decoding: $0.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
+        }
+        process.waitUntilExit()
+        return (process.terminationStatus, texts[0], texts[1])
+    }
+
     /// Returns the line that the program prints when the node is ready.
     static func readyLine(_ output: Pipe) -> String {
         var line = Data()

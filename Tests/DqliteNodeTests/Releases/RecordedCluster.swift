@@ -142,15 +142,3 @@ struct RecordedCluster {
             uniqueKeysWithValues: names.map { ($0, try? Data(contentsOf: URL(filePath: "\(path)/\($0)"))) })
     }
 }
-
-extension Tool {
-    /// Runs the program until it exits.
-    static func result(of arguments: [String]) throws -> (status: Int32, output: String, errors: String) {
-        let (process, output, errors) = try self.start(arguments)
-        let texts = [output, errors].map {
-            String(decoding: $0.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
-        }
-        process.waitUntilExit()
-        return (process.terminationStatus, texts[0], texts[1])
-    }
-}

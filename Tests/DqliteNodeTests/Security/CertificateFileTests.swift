@@ -22,7 +22,7 @@
                     -addext basicConstraints=CA:false"; \
                     new node -subj /O=Shop $leaf -addext subjectAltName=IP:127.0.0.1,DNS:db; \
                     new app -subj '/CN=My app' $leaf; cat middle.crt >>node.crt; \
-                    { openssl x509 -in app.crt -text; cat middle.crt; } | sed 's/$/\\r/' >windows.crt; \
+                    { openssl x509 -in app.crt -text; cat middle.crt; } | awk '{print $0 "\\r"}' >windows.crt; \
                     openssl pkey -in app.key -traditional -out old.key || cp app.key old.key; \
                     printf 'db administer\\r\\n"My app" write shop\\r\\n' >permissions
                     """)
@@ -50,7 +50,9 @@
                     if $check sslserver t/app.crt; then exit 1; fi; openssl x509 -in t/app.crt -checkend 250000; \
                     ! openssl x509 -in t/app.crt -checkend 270000
                     """)
-                #expect(try await cluster.run("stat -c %a t t/*.key") == "700\n600\n600\n600\n")
+                #expect(
+                    try await cluster.run("ls -ld t t/*.key | cut -c 2-10")
+                        == "rwx------\nrw-------\nrw-------\nrw-------\n")
                 let before = try await cluster.run("cat t/*")
                 for (arguments, message) in [
                     "--client new --client app": "t/app.crt exists", "--client ../a": "cannot be the name",
