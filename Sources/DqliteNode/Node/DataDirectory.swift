@@ -78,7 +78,12 @@ final class DataDirectory: Sendable {
         self.isLocked = Mutex(false)
     }
 
-    deinit { if self.lock >= 0 { close(self.lock) } }
+    deinit {
+        guard self.lock >= 0 else { return }
+        // A child process that is just starting shares the descriptor, so closing it would not release the lock.
+        _ = flock(self.lock, LOCK_UN)
+        close(self.lock)
+    }
 
     /// Lets other nodes use the directory, even if a closing connection still refers to this instance.
     func unlock() {

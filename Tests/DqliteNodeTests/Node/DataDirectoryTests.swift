@@ -68,6 +68,23 @@ struct DataDirectoryTests {
         }
     }
 
+    /// A child process that is starting has copies of all descriptors.
+    @Test func copyOfDescriptorDoesNotKeepLock() throws {
+        try withTemporaryDirectory { path in
+            var directory: DataDirectory? = try DataDirectory(path: path)
+            var (file, other) = (stat(), stat())
+            try #require(stat(path + "/lock", &file) == 0)
+            let descriptor = (CInt(0)..<65536).first {
+                fstat($0, &other) == 0 && other.st_ino == file.st_ino && other.st_dev == file.st_dev
+            }
+            let copy = fcntl(try #require(descriptor), F_DUPFD_CLOEXEC, 0)
+            defer { close(copy) }
+            withExtendedLifetime(directory) {}
+            directory = nil
+            #expect(throws: Never.self) { try DataDirectory(path: path) }
+        }
+    }
+
     @Test func releasesLock() throws {
         try withTemporaryDirectory { path in
             for _ in 0..<2 { _ = try DataDirectory(path: path) }
