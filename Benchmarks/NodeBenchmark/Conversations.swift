@@ -44,7 +44,7 @@ struct SelectConversation: Conversation {
         return true
     }
 
-    private func write(_ message: some RequestMessage, to buffer: inout ByteBuffer) {
+    private func write(_ message: some AnyRequestMessage, to buffer: inout ByteBuffer) {
         do { try buffer.writeDqliteRequest(message) } catch { preconditionFailure("\(error)") }
     }
 }

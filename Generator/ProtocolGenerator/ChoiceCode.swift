@@ -16,8 +16,8 @@ extension SwiftGenerator {
     }
 
     func choice(_ message: Message, _ writer: inout SourceWriter) {
-        writer.documentation(message.comment)
-        writer.block("public enum \(message.name): Hashable, Sendable") { writer in
+        let head = "enum \(message.name.simpleName): Hashable, Sendable"
+        self.declare(message.name, isInternal: message.isInternal, comment: message.comment, head, &writer) { writer in
             for field in self.ordered(message) {
                 writer.documentation(field.comment)
                 writer.line("case \(Naming.declared(field.swiftName))\(field.payload(view: false))")

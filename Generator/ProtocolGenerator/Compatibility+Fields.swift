@@ -75,7 +75,7 @@ extension Compatibility {
                 self.breaksWire(same.nativePosition, "\(change); a field must keep its form in the dqlite encoding")
             }
         }
-        if field.isText != same.isText || field.isUnit != same.isUnit {
+        if field.isText != same.isText || field.isUnit != same.isUnit || field.isOptional != same.isOptional {
             self.breaksSource(
                 same.position, "field \(field.number) of \(now.name), `\(same.name)`, has another type in Swift")
         }
@@ -112,7 +112,7 @@ extension Compatibility {
 
     /// Returns the description of a field for errors, such as "`repeated Value parameters` (TUPLE)".
     private func description(of field: Field, in message: Message) -> String {
-        let label = field.isRepeated ? "repeated " : ""
+        let label = field.modifier
         let native = field.native.map { Lock.properties($0).joined(separator: ", ") } ?? "protobuf only"
         return "`\(label)\(field.type) \(field.name)` (\(native))"
     }

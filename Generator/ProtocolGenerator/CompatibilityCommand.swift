@@ -17,15 +17,14 @@ struct CompatibilityCommand: ParsableCommand {
 
     @OptionGroup var input: SchemaOptions
 
-    @Option(help: "The lock file with the released schema.", completion: .file())
-    var lock: String
-
     @Flag(help: "Treat renames and removals as errors.")
     var strict = false
 
+    private var lock: String { self.input.lock }
+
     func run() throws {
         let schema = try self.input.schema()
-        guard let text = try? String(contentsOfFile: self.lock, encoding: .utf8) else {
+        guard let text = try self.input.lockText() else {
             FileHandle.standardError.write(
                 Data("\(self.lock):1:1: error: cannot read this file; scripts/check-schema --record writes it\n".utf8))
             throw ExitCode.failure

@@ -50,6 +50,8 @@ struct Document {
         // protobuf encoding.
         case ("types", let file?): return self.tables.sections(file: file, protobuf: true)
         case ("native-types", let file?): return self.tables.sections(file: file, protobuf: false)
+        // The same for all other files that clients use.
+        case ("client-types", nil): return self.tables.clientSections()
         // The comment at the start of a file.
         case ("comment", let file?): return self.tables.comment(file: file)
         // An example with a title and a block of bytes for each message, or only the bytes in a single block.

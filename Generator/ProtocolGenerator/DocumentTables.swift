@@ -41,8 +41,8 @@ struct DocumentTables {
             }
     }
 
-    /// Returns the requests or responses with their numbers in the dqlite encoding. Messages of `client.proto` that
-    /// exist only in the protobuf encoding are at the end.
+    /// Returns the requests or responses with their numbers in the dqlite encoding. Messages that exist only in the
+    /// protobuf encoding are at the end, except for those that the file of the envelopes defines.
     private func exchanged(_ kind: String) -> [(number: Int?, message: Message)] {
         let numbered = self.schema.messages.compactMap { message -> (number: Int, message: Message)? in
             switch (kind, message.native?.frame) {
@@ -51,7 +51,7 @@ struct DocumentTables {
             }
         }.sorted { ($0.0, $0.1.position) < ($1.0, $1.1.position) }
         let suffix = kind == "requests" ? "Request" : "Response"
-        let others = self.schema.files.first { $0.name == "client" }?.messages ?? []
+        let others = self.schema.files.filter { $0.name != "envelope" }.flatMap(\.messages)
         return numbered.map { ($0.number, $0.message) }
             + others.filter { $0.isProtobufOnly && $0.name.hasSuffix(suffix) }.map { (nil, $0) }
     }
@@ -71,6 +71,13 @@ struct DocumentTables {
             messages.map { ($0.position, self.section($0, protobuf: protobuf)) }
             + file.enumerations.map { ($0.position, self.section($0)) }
         return sections.sorted { $0.0 < $1.0 }.flatMap(\.1)
+    }
+
+    /// Returns the sections for the files of clients, except for those of the envelopes and the values.
+    func clientSections() -> [String] {
+        let paths = self.schema.clientPaths
+        return self.schema.files.filter { paths.contains($0.path) && !["envelope", "value"].contains($0.name) }
+            .flatMap { self.sections(file: $0.name, protobuf: true) }
     }
 
     /// Returns the comment at the start of a file.
@@ -115,6 +122,7 @@ struct DocumentTables {
         } else if envelope == .request {
             facts.append("no response")
         }
+        if let right = option.right, right != .connect { facts.append("right: `\(right)`") }
         if let field = envelope?.field(of: message, in: self.schema), !option.legacy {
             facts.append("envelope field \(field.number), `\(field.name)`")
         }
@@ -223,7 +231,7 @@ struct DocumentTables {
     }
 
     private func type(of field: Field) -> String {
-        let label = field.isRepeated ? "repeated " : ""
+        let label = field.modifier
         switch field.type {
         case .scalar(let type): return "\(label)`\(type.name)`"
         case .message("Value"): return "\(label)[Value](#values)"
@@ -233,7 +241,7 @@ struct DocumentTables {
 
     // MARK: Text
 
-    private func link(_ name: String) -> String { "[\(name)](#\(name.lowercased()))" }
+    private func link(_ name: String) -> String { "[\(name)](#\(name.lowercased().filter { $0 != "." }))" }
 
     /// Converts a comment to a single line for a table cell.
     private static func cell(_ comment: String) -> String {

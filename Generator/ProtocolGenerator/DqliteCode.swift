@@ -351,8 +351,7 @@ extension SwiftGenerator {
         }
         return fields
             + message.oneofs.map { oneof in
-                let name = Naming.property(oneof.name)
-                return ("self.\(name) != nil", "protobufOnly", "\(message.name).\(name)")
+                ("self.\(oneof.anyName) != nil", "protobufOnly", "\(message.name).\(oneof.swiftName)")
             }
     }
 
@@ -390,7 +389,7 @@ extension SwiftGenerator {
                         ? "message.\(name) = message.\(name).map { $0.reduced(to: revision) }"
                         : "message.\(name) = message.\(name).reduced(to: revision)")
             }
-            for oneof in message.oneofs { writer.line("message.\(Naming.property(oneof.name)) = nil") }
+            for oneof in message.oneofs { writer.line("message.\(oneof.anyName) = nil") }
             writer.line("return message")
         }
     }

@@ -7,11 +7,8 @@ struct LockCommand: ParsableCommand {
 
     @OptionGroup var input: SchemaOptions
 
-    @Option(help: "The lock file to write.", completion: .file())
-    var lock: String
-
     func run() throws {
-        try writeIfChanged(Lock.text(of: try self.input.schema()), to: URL(filePath: self.lock))
+        try writeIfChanged(Lock.text(of: try self.input.schema()), to: URL(filePath: self.input.lock))
     }
 }
 

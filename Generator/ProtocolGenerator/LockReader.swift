@@ -27,7 +27,8 @@ struct LockReader {
     private init(name: String) { self.name = name }
 
     private mutating func read(_ content: Substring, isMember: Bool) -> Bool {
-        let (start, properties) = Self.split(content)
+        let (start, all) = Self.split(content)
+        let (isInternal, properties) = (all.contains("internal"), all.filter { $0 != "internal" })
         let words = start.split(separator: " ")
         guard isMember else {
             guard words.count == 2 else { return false }
@@ -37,12 +38,14 @@ struct LockReader {
                 self.enumerations.append(Enumeration())
                 self.enumerations[self.enumerations.count - 1].name = String(words[1])
                 self.enumerations[self.enumerations.count - 1].position = self.position
+                self.enumerations[self.enumerations.count - 1].isInternal = isInternal
                 return properties.isEmpty
             case "message":
                 self.isInMessage = true
                 var message = Message()
                 message.name = String(words[1])
                 message.position = self.position
+                message.isInternal = isInternal
                 if !properties.isEmpty {
                     guard let native = Self.nativeMessage(properties) else { return false }
                     message.nativeOption = native
@@ -55,13 +58,13 @@ struct LockReader {
         if words.first == "reserved" { return self.reserved(words.dropFirst()) }
         guard let number = words.first.flatMap({ Int($0) }) else { return false }
         return self.isInMessage
-            ? self.field(number, words.dropFirst(), properties) : self.value(number, words.dropFirst())
+            ? self.field(number, words.dropFirst(), all) : self.value(number, words.dropFirst(), isInternal)
     }
 
-    private mutating func value(_ number: Int, _ words: ArraySlice<Substring>) -> Bool {
+    private mutating func value(_ number: Int, _ words: ArraySlice<Substring>, _ isInternal: Bool) -> Bool {
         guard words.count == 1, let name = words.first, !self.enumerations.isEmpty else { return false }
         self.enumerations[self.enumerations.count - 1].cases.append(
-            EnumerationCase(name: String(name), number: number, position: self.position))
+            EnumerationCase(name: String(name), number: number, position: self.position, isInternal: isInternal))
         return true
     }
 
@@ -70,10 +73,8 @@ struct LockReader {
         var field = Field()
         field.number = number
         field.position = self.position
-        if words.first == "repeated" {
-            field.isRepeated = true
-            words = words.dropFirst()
-        }
+        (field.isRepeated, field.isOptional) = (words.first == "repeated", words.first == "optional")
+        if field.isRepeated || field.isOptional { words = words.dropFirst() }
         guard words.count == 2 || words.count == 4, let type = words.popFirst(), let name = words.popFirst(),
             !self.messages.isEmpty
         else { return false }
@@ -186,6 +187,8 @@ struct LockReader {
             case "constant": native?.constant = argument.flatMap { UInt64($0) }
             case "text": field.isText = true
             case "unit": field.isUnit = true
+            case "added": field.isAdded = true
+            case "internal": field.isInternal = true
             default:
                 guard let form = Form.allCases.first(where: { $0.name == property }) else { return false }
                 native = NativeField(form: form)

@@ -7,6 +7,15 @@ struct Schema {
     var messages: [Message] { self.files.flatMap(\.messages) }
     var enumerations: [Enumeration] { self.files.flatMap(\.enumerations) }
 
+    /// The paths of the files that clients use: that of the envelopes, and those that it imports, directly or not.
+    /// Without envelopes, these are all files.
+    var clientPaths: Set<String> {
+        let envelopes = self.files.filter { $0.messages.contains { $0.name == Envelope.request.name } }
+        var paths = Set((envelopes.isEmpty ? self.files : envelopes).map(\.path))
+        for file in self.files.reversed() where paths.contains(file.path) { paths.formUnion(file.imports) }
+        return paths
+    }
+
     /// Returns the message with this name, without the package.
     func message(_ name: String) -> Message? { self.messages.first { $0.name == name } }
     /// Returns the enumeration with this name, without the package.
@@ -59,9 +68,18 @@ struct SchemaErrors: Error, CustomStringConvertible {
     var description: String { self.errors.map(\.description).joined(separator: "\n") }
 }
 
+extension String {
+    /// For the name of a type, such as `Outer.Inner`, its last part.
+    var simpleName: String { String(self.split(separator: ".").last ?? "") }
+    /// For the name of a type, the name of the message that declares it, or `nil` if it is not nested.
+    var outerName: String? { self.lastIndex(of: ".").map { String(self[..<$0]) } }
+}
+
 struct Message {
-    /// The name without the package.
+    /// The name without the package. That of a nested message has the form `Outer.Inner`.
     var name = ""
+    /// Whether the Swift type is `package` instead of public. See ``Schema/applying(_:)``.
+    var isInternal = false
     var comment = ""
     /// The position of the name.
     var position = SourcePosition()
@@ -110,14 +128,18 @@ struct Field {
     var comment = ""
     var type = FieldType.scalar(.uint64)
     var isRepeated = false
+    /// Whether the field is `optional`, so that its absence differs from its default value.
+    var isOptional = false
     /// The index of the oneof that contains the field, or `nil` if the field is not part of a oneof.
     var oneof: Int?
     /// Whether a `bytes` field is a String in Swift.
     var isText = false
     /// Whether a field of a oneof has no value in Swift.
     var isUnit = false
-    /// Whether the field is newer than the release of its message.
+    /// Whether the field is in no public initializer and no public enum. See ``Schema/applying(_:)``.
     var isAdded = false
+    /// Whether the Swift property is `package` instead of public.
+    var isInternal = false
     /// The option `native`, or `nil` if the field exists only in the protobuf encoding.
     var native: NativeField?
 
@@ -127,6 +149,9 @@ struct Field {
     var typePosition = SourcePosition()
     /// The position of the option `native`, or of the name if there is no such option.
     var nativePosition = SourcePosition()
+
+    /// The word before the type, with a space, or an empty string.
+    var modifier: String { self.isRepeated ? "repeated " : self.isOptional ? "optional " : "" }
 }
 
 enum FieldType: Hashable, CustomStringConvertible {
@@ -147,7 +172,7 @@ enum FieldType: Hashable, CustomStringConvertible {
     /// Whether the type is an integer, an enumeration, or a boolean.
     var isIntegral: Bool {
         switch self {
-        case .scalar(let type): type != .double && type != .string && type != .bytes
+        case .scalar(let type): ![.double, .float, .string, .bytes].contains(type)
         case .enumeration: true
         case .message: false
         }
@@ -157,23 +182,33 @@ enum FieldType: Hashable, CustomStringConvertible {
 /// The scalar types that a schema can use. The raw values are the numbers in descriptor.proto.
 enum ScalarType: Int {
     case double = 1
+    case float = 2
     case int64 = 3
     case uint64 = 4
     case int32 = 5
     case fixed64 = 6
+    case fixed32 = 7
     case bool = 8
     case string = 9
     case bytes = 12
     case uint32 = 13
+    case sfixed32 = 15
+    case sfixed64 = 16
+    case sint32 = 17
     case sint64 = 18
+
+    /// Whether the dqlite encoding has a form for the type.
+    var hasNativeForm: Bool { ![.float, .fixed32, .sfixed32, .sfixed64, .sint32].contains(self) }
 
     /// The type as the schema writes it.
     var name: String { "\(self)" }
 }
 
 struct Enumeration {
-    /// The name without the package.
+    /// The name without the package. That of a nested enumeration has the form `Outer.Inner`.
     var name = ""
+    /// Whether the Swift type is `package` instead of public.
+    var isInternal = false
     var comment = ""
     var position = SourcePosition()
     var cases: [EnumerationCase] = []
@@ -187,6 +222,17 @@ struct EnumerationCase {
     var number = 0
     var comment = ""
     var position = SourcePosition()
+    /// Whether the Swift property is `package` instead of public.
+    var isInternal = false
+}
+
+/// The enumeration `Right` of options.proto, with the same numbers.
+enum Right: Int {
+    case connect = 1
+    case observe
+    case read
+    case write
+    case administer
 }
 
 /// The option `native_message`, which says how a message is framed in the dqlite encoding.
@@ -215,6 +261,10 @@ struct NativeMessage: Hashable {
     /// The name of the field that selects the revision of the response, or an empty string if the response's header
     /// contains the revision.
     var responseRevision = ""
+    /// The right that the sender of the request needs.
+    var right: Right?
+    /// The path of the field that names the database to which the right applies, or an empty string.
+    var database = ""
 
     enum Frame: Hashable {
         case request(Int)

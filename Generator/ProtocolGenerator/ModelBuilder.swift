@@ -2,10 +2,13 @@ import DqliteWire
 
 extension Schema {
     /// Reads and validates a descriptor set. In errors, `root` precedes the paths of files, unless it is empty.
-    init(descriptorSet bytes: [UInt8], root: String) throws {
+    ///
+    /// - Parameter released: The content of the lock, or `nil` to treat the whole schema as released.
+    init(descriptorSet bytes: [UInt8], root: String, released: Schema? = nil) throws {
         let set = try DescriptorSet(bytes)
         var builder = ModelBuilder(root: root)
-        let schema = builder.build(set)
+        let built = builder.build(set)
+        let schema = released.map(built.applying) ?? built
         guard !schema.files.isEmpty else {
             let position = SourcePosition(file: root.isEmpty ? "schema" : root)
             throw SchemaErrors(errors: [
@@ -30,7 +33,6 @@ struct ModelBuilder {
         static let text = 50003
         static let unit = 50004
         static let critical = 50005
-        static let added = 50006
     }
 
     let root: String
@@ -69,13 +71,24 @@ struct ModelBuilder {
             self.fail(self.position([2]), "the package must be dqlite, not \"\(file.package)\"")
         }
         if file.serviceCount > 0 { self.fail(self.position([6, 0]), "services are not supported") }
-        for (index, message) in file.messages.enumerated() {
-            result.messages.append(self.build(message, path: [4, index]))
-        }
+        for (index, message) in file.messages.enumerated() { self.add(message, path: [4, index], to: &result) }
         for (index, enumeration) in file.enumerations.enumerated() {
             result.enumerations.append(self.build(enumeration, path: [5, index]))
         }
         return result
+    }
+
+    /// Adds a message, and the types that it declares.
+    private mutating func add(_ message: MessageDescriptor, path: [Int], to file: inout SchemaFile) {
+        file.messages.append(self.build(message, path: path))
+        for (index, var nested) in message.nestedMessages.enumerated() where !nested.isMapEntry {
+            nested.name = "\(message.name).\(nested.name)"
+            self.add(nested, path: path + [3, index], to: &file)
+        }
+        for (index, var nested) in message.enumerations.enumerated() {
+            nested.name = "\(message.name).\(nested.name)"
+            file.enumerations.append(self.build(nested, path: path + [4, index]))
+        }
     }
 
     private mutating func build(_ message: MessageDescriptor, path: [Int]) -> Message {
@@ -85,17 +98,6 @@ struct ModelBuilder {
         result.position = self.position(path + [1], or: path)
         result.reservedNumbers = message.reservedRanges
         result.reservedNames = message.reservedNames
-        for (index, nested) in message.nestedMessages.enumerated() where !nested.isMapEntry {
-            self.fail(
-                self.position(path + [3, index, 1]),
-                "\(nested.name) is nested; declare messages at the top level of the file"
-            )
-        }
-        for (index, nested) in message.enumerations.enumerated() {
-            self.fail(
-                self.position(path + [4, index, 1]),
-                "\(nested.name) is nested; declare enumerations at the top level of the file")
-        }
         if message.extensionRangeCount > 0 { self.fail(result.position, "extensions are not supported") }
         result.nativePosition = self.position(path + [7, Option.nativeMessage], or: path + [1])
         if let bytes = message.options[Option.nativeMessage] {
@@ -126,19 +128,12 @@ struct ModelBuilder {
         result.number = field.number
         result.comment = self.comment(path)
         result.isRepeated = field.isRepeated
-        result.oneof = field.oneofIndex
+        result.isOptional = field.isProto3Optional
+        result.oneof = field.isProto3Optional ? nil : field.oneofIndex
         result.position = self.position(path + [1], or: path)
         result.numberPosition = self.position(path + [3], or: path)
         result.typePosition = self.position(path + [5], or: path + [6])
         result.nativePosition = self.position(path + [8, Option.native], or: path + [1])
-        if field.isProto3Optional {
-            self.fail(
-                self.position(path + [4], or: path),
-                "`optional` is not supported, because protobuf-c does not know it; define a meaning for zero or empty, "
-                    + "or use a oneof"
-            )
-            return nil
-        }
         if field.isRequired {
             self.fail(self.position(path + [4], or: path), "`required` is not supported")
             return nil
@@ -149,7 +144,6 @@ struct ModelBuilder {
             self.fail(self.position(path + [8, 2], or: path), "repeated numbers are always packed; remove the option")
         }
         result.isText = field.flags[Option.text, default: 0] != 0
-        result.isAdded = field.flags[Option.added, default: 0] != 0
         result.isUnit = field.flags[Option.unit, default: 0] != 0
         if let bytes = field.options[Option.native] {
             result.native = self.nativeField(bytes, at: result.nativePosition)
@@ -179,9 +173,7 @@ struct ModelBuilder {
             return nil
         default:
             guard let type = ScalarType(rawValue: field.type) else {
-                let names = [2: "float", 7: "fixed32", 15: "sfixed32", 16: "sfixed64", 17: "sint32"]
-                let name = names[field.type] ?? "type \(field.type)"
-                self.fail(position, "\(name) is not supported; use double, [u]int32, [u]int64, sint64, or fixed64")
+                self.fail(position, "type \(field.type) is not supported")
                 return nil
             }
             return .scalar(type)
@@ -227,6 +219,8 @@ struct ModelBuilder {
             case .varint(13): result.writes = try reader.varint() != 0
             case .varint(14): result.interruptible = try reader.varint() != 0
             case .lengthDelimited(15): result.responseRevision = try reader.string()
+            case .varint(16): result.right = Right(rawValue: try reader.integer())
+            case .lengthDelimited(17): result.database = try reader.string()
             default: return false
             }
             return true

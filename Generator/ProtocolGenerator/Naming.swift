@@ -29,7 +29,7 @@ enum Naming {
 
     /// Returns the prefix of all cases of an enumeration, such as `SERVER_ROLE_` for `ServerRole`.
     static func casePrefix(of enumeration: String) -> String {
-        self.words(ofType: enumeration).map { $0.uppercased() }.joined(separator: "_") + "_"
+        self.words(ofType: enumeration.simpleName).map { $0.uppercased() }.joined(separator: "_") + "_"
     }
 
     /// Removes a suffix from the name of a message: `ExecSQLRequest` becomes `ExecSQL`.

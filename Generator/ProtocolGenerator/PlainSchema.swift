@@ -1,3 +1,8 @@
+extension Field {
+    /// The oneof that stands for `optional` in the plain schema. It has the same encoding, and protobuf-c supports it.
+    var presenceName: String { "optional_\(self.name)" }
+}
+
 /// The schema without custom options, for the protobuf compilers of other languages.
 struct PlainSchema {
     let schema: Schema
@@ -11,22 +16,29 @@ struct PlainSchema {
         ]
         lines += Self.comment(file.comment)
         lines += ["syntax = \"proto3\";", "", "package \(file.package);"]
-        // Go needs an import path. The other languages derive their names from the package.
+        // Go needs an import path. `--go_opt=module=swift-dqlite` puts the package into a program's own module.
         lines += ["", "option go_package = \"swift-dqlite/\(file.package)\";"]
         if !file.imports.isEmpty {
             lines.append("")
             lines += file.imports.map { "import \"\($0)\";" }
         }
-        // Restore the source order, because the model stores enumerations and messages separately.
-        let declarations =
-            file.enumerations.map { ($0.position, self.lines(of: $0)) }
-            + file.messages.map { ($0.position, self.lines(of: $0)) }
-        for (_, declaration) in declarations.sorted(by: { $0.0 < $1.0 }) { lines += [""] + declaration }
+        for declaration in self.declarations(in: nil, of: file) { lines += [""] + declaration }
         return lines.joined(separator: "\n") + "\n"
     }
 
+    /// Returns the lines of each type that a message declares, or of each type at the top level.
+    private func declarations(in outer: String?, of file: SchemaFile) -> [[String]] {
+        // Restore the source order, because the model stores enumerations and messages separately.
+        let enumerations = file.enumerations.filter { $0.name.outerName == outer }
+        let messages = file.messages.filter { $0.name.outerName == outer }
+        let all =
+            enumerations.map { ($0.position, self.lines(of: $0)) }
+            + messages.map { ($0.position, self.lines(of: $0, in: file)) }
+        return all.sorted { $0.0 < $1.0 }.map(\.1)
+    }
+
     private func lines(of enumeration: Enumeration) -> [String] {
-        var lines = Self.comment(enumeration.comment) + ["enum \(enumeration.name) {"]
+        var lines = Self.comment(enumeration.comment) + ["enum \(enumeration.name.simpleName) {"]
         for value in enumeration.cases {
             lines += Self.comment(value.comment, indent: 1) + ["  \(value.name) = \(value.number);"]
         }
@@ -34,9 +46,11 @@ struct PlainSchema {
         return lines + ["}"]
     }
 
-    private func lines(of message: Message) -> [String] {
+    private func lines(of message: Message, in file: SchemaFile) -> [String] {
         let comment = Self.comment(message.comment)
-        var body: [String] = []
+        var body = self.declarations(in: message.name, of: file).flatMap { lines in
+            lines.map { $0.isEmpty ? "" : "  " + $0 } + [""]
+        }
         var open: Int?
         for field in message.fields {
             if field.oneof != open {
@@ -51,13 +65,15 @@ struct PlainSchema {
             let indent = open == nil ? 1 : 2
             let label = field.isRepeated ? "repeated " : ""
             body += Self.comment(field.comment, indent: indent)
-            body.append(Self.spaces(indent) + "\(label)\(field.type) \(field.name) = \(field.number);")
+            let line = "\(label)\(field.type) \(field.name) = \(field.number);"
+            body.append(Self.spaces(indent) + (field.isOptional ? "oneof \(field.presenceName) { \(line) }" : line))
         }
         if open != nil { body.append("  }") }
         let reserved = Self.reserved(message.reservedNumbers, message.reservedNames, highest: 536_870_911)
         if !body.isEmpty, !reserved.isEmpty { body.append("") }
         body += reserved
-        return comment + (body.isEmpty ? ["message \(message.name) {}"] : ["message \(message.name) {"] + body + ["}"])
+        let head = "message \(message.name.simpleName) {"
+        return comment + (body.isEmpty ? [head + "}"] : [head] + body + ["}"])
     }
 
     private static func reserved(_ numbers: [ClosedRange<Int>], _ names: [String], highest: Int) -> [String] {

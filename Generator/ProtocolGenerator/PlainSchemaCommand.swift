@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
 
-/// The `plain` command, which writes the schema for other languages.
+/// The `plain` command, which writes the schema for other languages, and the list of the files that a client needs.
 struct PlainSchemaCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "plain",
@@ -15,5 +15,7 @@ struct PlainSchemaCommand: ParsableCommand {
     func run() throws {
         let schema = try self.input.schema()
         try OutputFolder(path: self.output).replace(with: PlainSchema(schema: schema).files, ending: ".proto")
+        let list = schema.clientPaths.sorted().map { $0 + "\n" }.joined()
+        try writeIfChanged(list, to: URL(filePath: self.output).appending(path: "client-files.txt"))
     }
 }

@@ -11,7 +11,8 @@ struct ProtobufField {
 
     private func wireType(of type: FieldType) -> UInt32 {
         switch type {
-        case .scalar(.double), .scalar(.fixed64): 1
+        case .scalar(.double), .scalar(.fixed64), .scalar(.sfixed64): 1
+        case .scalar(.float), .scalar(.fixed32), .scalar(.sfixed32): 5
         case .scalar(.string), .scalar(.bytes), .message: 2
         default: 0
         }
@@ -31,14 +32,15 @@ struct ProtobufField {
 
     /// An expression that is `true` if the field does not have its default value, and therefore has to be written.
     var isSet: String {
+        if self.field.isOptional { return "\(self.name) != nil" }
         if self.field.isRepeated || ["String", "[UInt8]"].contains(self.field.swiftElement) {
             return "!\(self.name).isEmpty"
         }
         switch self.field.type {
         case .scalar(.bool): return self.name
-        case .scalar(.double): return "\(self.name).bitPattern != 0"
+        case .scalar(.double), .scalar(.float): return "\(self.name).bitPattern != 0"
         case .enumeration: return "\(self.name).rawValue != 0"
-        case .message(let type): return "\(self.name) != \(type)()"
+        case .message(let type): return "\(self.name) != \(self.schema.emptyValue(of: type))"
         default: return "\(self.name) != 0"
         }
     }
@@ -50,7 +52,9 @@ struct ProtobufField {
         switch self.field.type {
         case .scalar(let type):
             switch type {
-            case .double, .fixed64: "8"
+            case .double, .fixed64, .sfixed64: "8"
+            case .float, .fixed32, .sfixed32: "4"
+            case .sint32: "varintSize(zigzagged(Int64(\(value))))"
             case .int64: "varintSize(UInt64(bitPattern: \(value)))"
             case .uint64: "varintSize(\(value))"
             case .int32: "varintSize(UInt64(bitPattern: Int64(\(value))))"
@@ -72,6 +76,11 @@ struct ProtobufField {
             switch type {
             case .double: ("fixed64", "\(value).bitPattern")
             case .fixed64: ("fixed64", value)
+            case .sfixed64: ("fixed64", "UInt64(bitPattern: \(value))")
+            case .float: ("fixed32", "\(value).bitPattern")
+            case .fixed32: ("fixed32", value)
+            case .sfixed32: ("fixed32", "UInt32(bitPattern: \(value))")
+            case .sint32: ("zigzag", "Int64(\(value))")
             case .int64: ("varint", "UInt64(bitPattern: \(value))")
             case .uint64: ("varint", value)
             case .int32: ("varint", "UInt64(bitPattern: Int64(\(value)))")
@@ -99,6 +108,11 @@ struct ProtobufField {
             switch type {
             case .double: "Double(bitPattern: try \(reader).fixed64())"
             case .fixed64: "try \(reader).fixed64()"
+            case .sfixed64: "Int64(bitPattern: try \(reader).fixed64())"
+            case .float: "Float(bitPattern: try \(reader).fixed32())"
+            case .fixed32: "try \(reader).fixed32()"
+            case .sfixed32: "Int32(bitPattern: try \(reader).fixed32())"
+            case .sint32: "try \(reader).zigzag32()"
             case .int64: "Int64(bitPattern: try \(reader).varint())"
             case .uint64: "try \(reader).varint()"
             case .int32: "Int32(truncatingIfNeeded: try \(reader).varint())"
@@ -115,7 +129,7 @@ struct ProtobufField {
 
     private var innerChoice: Bool {
         guard case .message(let name) = self.field.type, let message = self.schema.message(name) else { return false }
-        return message.isChoice && message.native != nil
+        return message.isValue
     }
 
     // MARK: The field
@@ -128,6 +142,10 @@ struct ProtobufField {
             }
         } else if self.field.isRepeated {
             writer.short("for element in \(self.name)", "size &+= \(self.keySize) &+ \(self.size(of: "element"))")
+        } else if self.field.isOptional {
+            let size = self.size(of: "value")
+            let condition = Int(size) == nil ? "let value = \(self.name)" : self.isSet
+            writer.short("if \(condition)", "size &+= \(self.keySize) &+ \(size)")
         } else if let constant = self.field.native?.constant {
             let size = self.wireType(of: self.field.type) == 1 ? 8 : self.varintSize(of: constant)
             writer.line("size &+= \(self.keySize + size)")
@@ -170,6 +188,8 @@ struct ProtobufField {
             }
         } else if self.field.isRepeated {
             writer.short("for element in \(self.name)", self.write("element"))
+        } else if self.field.isOptional {
+            writer.short("if let value = \(self.name)", self.write("value"))
         } else if let constant = self.field.native?.constant {
             let method = self.wireType(of: self.field.type) == 1 ? "fixed64" : "varint"
             writer.line("writer.\(method)(\(constant.swiftLiteral), key: \(self.keyName))")
@@ -187,7 +207,8 @@ struct ProtobufField {
         let target = self.field.isConstant ? Naming.declared(self.field.swiftName) : self.name
         if self.isPacked {
             // Also accept numbers that are not packed.
-            let single = "\(self.keyName) & ~7" + (self.wireType(of: self.field.type) == 1 ? " | 1" : "")
+            let type = self.wireType(of: self.field.type)
+            let single = "\(self.keyName) & ~7" + (type == 0 ? "" : " | \(type)")
             writer.line("case \(self.keyName):")
             writer.indented { writer in
                 writer.line("var elements = try reader.nested(\"\(self.message.name)\")")
@@ -198,8 +219,9 @@ struct ProtobufField {
             writer.line("case \(self.keyName):")
             writer.line("    reader.reserveCapacity(of: &\(target), key: key)")
             writer.line("    \(target).append(\(self.read(from: "reader")))")
-        } else if case .message = self.field.type {
-            writer.line("case \(self.keyName): \(target) = try reader.nestedMessage(after: \(target))")
+        } else if case .message(let type) = self.field.type {
+            let cast = self.field.isOptional ? " as \(type)" : ""
+            writer.switchCase(self.keyName, "\(target) = try reader.nestedMessage(after: \(target))\(cast)")
         } else {
             writer.switchCase(self.keyName, "\(target) = \(self.read(from: "reader"))")
         }
@@ -210,7 +232,7 @@ extension SwiftGenerator {
     func protobuf(_ message: Message, _ writer: inout SourceWriter) {
         let fields = message.fields.filter { $0.oneof == nil }.sorted { $0.number < $1.number }
             .map { ProtobufField(field: $0, message: message, schema: self.schema) }
-        let oneofs = message.oneofs.map { Naming.property($0.name) }
+        let oneofs = message.oneofs.map(\.anyName)
         writer.block("extension \(message.name): ProtobufMessage") { writer in
             self.protobufSize(fields, oneofs, &writer)
             writer.line()
@@ -237,7 +259,7 @@ extension SwiftGenerator {
         writer.block("public var protobufEncodedSize: Int") { writer in
             writer.line("var size = 0")
             for field in fields { field.writeSize(&writer) }
-            for name in oneofs { writer.line("if let \(name) = self.\(name) { size &+= \(name).protobufFieldSize }") }
+            for name in oneofs { writer.line("size &+= self.\(name)?.protobufFieldSize ?? 0") }
             writer.line("return size")
         }
     }
@@ -279,16 +301,15 @@ extension SwiftGenerator {
     private func decodeOneofs(_ message: Message, _ writer: inout SourceWriter) {
         writer.line("default:")
         for (index, oneof) in message.oneofs.enumerated() {
-            let name = Naming.property(oneof.name)
-            let type = self.typeName(of: oneof)
-            let condition = "if let \(name) = try \(type)(protobuf: &reader, key: key, after: self.\(name)) {"
+            let (name, type) = (oneof.anyName, oneof.anyTypeName)
+            let condition = "if let member = try \(type)(protobuf: &reader, key: key, after: self.\(name)) {"
             writer.indented { writer in
                 if index > 0 {
                     writer.replaceLastLine(with: "} else \(condition)")
                 } else {
                     writer.line(condition)
                 }
-                writer.line("    self.\(name) = \(name)")
+                writer.line("    self.\(name) = member")
                 writer.line("}")
             }
         }

@@ -17,13 +17,13 @@ struct SwiftGenerator {
             for message in file.messages {
                 files.append(
                     self.file(message.name, of: file) { writer in
-                        if message.isChoice, message.native != nil {
+                        if message.isValue {
                             self.choice(message, &writer)
                         } else {
                             self.message(message, &writer)
                         }
                     })
-                if message.isChoice, message.native != nil {
+                if message.isValue {
                     files.append(self.file("\(message.name)View", of: file) { self.choiceView(message, &$0) })
                 }
                 if message.hasView {
@@ -101,9 +101,14 @@ struct SwiftGenerator {
         let membership = Envelope.allCases.lazy.compactMap { envelope in
             envelope.field(of: message, in: self.schema).map { (envelope: envelope, field: $0) }
         }.first
-        let base = membership.map { "\($0.envelope.name)Message" } ?? "WireMessage"
+        var bases = ["WireMessage"]
+        if let (envelope, field) = membership {
+            // The public protocols name a case of the public enums.
+            let base = message.response == nil ? "\(envelope.name)Message" : "RequestWithResponse"
+            bases = (field.isAdded ? bases : [base]) + ["Any" + base]
+        }
         writer.line()
-        writer.block("extension \(message.name): \(message.response == nil ? base : "RequestWithResponse")") { writer in
+        writer.block("extension \(message.name): \(bases.joined(separator: ", "))") { writer in
             writer.line("@inlinable public static var messageName: StaticString { \"\(message.name)\" }")
             guard let (envelope, field) = membership else { return }
             if let response = message.response { writer.line("public typealias Response = \(response)") }

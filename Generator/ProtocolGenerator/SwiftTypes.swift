@@ -9,10 +9,11 @@ extension Field {
         case .scalar(let type):
             switch type {
             case .double: "Double"
-            case .int64, .sint64: "Int64"
+            case .float: "Float"
+            case .int64, .sint64, .sfixed64: "Int64"
             case .uint64, .fixed64: "UInt64"
-            case .int32: "Int32"
-            case .uint32: "UInt32"
+            case .int32, .sint32, .sfixed32: "Int32"
+            case .uint32, .fixed32: "UInt32"
             case .bool: "Bool"
             case .string: "String"
             case .bytes: self.isText ? "String" : "[UInt8]"
@@ -21,7 +22,9 @@ extension Field {
         }
     }
 
-    var swiftType: String { self.isRepeated ? "[\(self.swiftElement)]" : self.swiftElement }
+    var swiftType: String {
+        self.isRepeated ? "[\(self.swiftElement)]" : self.isOptional ? "\(self.swiftElement)?" : self.swiftElement
+    }
 
     /// Whether the Swift type is String.
     var isSwiftText: Bool { self.swiftElement == "String" }
@@ -47,10 +50,38 @@ extension Message {
     var storedFields: [Field] { self.fields.filter { !$0.isConstant && $0.oneof == nil } }
 }
 
+extension Schema {
+    /// Returns an expression for the message without any field.
+    func emptyValue(of name: String) -> String {
+        let unit = self.message(name).flatMap { $0.isValue ? $0.fields.first(where: \.isUnit) : nil }
+        return unit.map { "\(name).\($0.swiftName)" } ?? "\(name)()"
+    }
+}
+
 extension SwiftGenerator {
+    /// The modifiers of a declaration that is not public. Inlinable code can still use it.
+    static let internalAccess = "@usableFromInline package"
+
+    /// Declares a type, in an extension if it is nested.
+    ///
+    /// - Parameter head: The declaration without its modifiers. The members of an internal type are written as public
+    ///   ones, which gives them the access of the type.
+    func declare(
+        _ name: String, isInternal: Bool, comment: String, _ head: String, _ writer: inout SourceWriter,
+        _ body: (inout SourceWriter) -> Void
+    ) {
+        func write(_ writer: inout SourceWriter) {
+            writer.documentation(comment)
+            writer.block("\(isInternal ? Self.internalAccess : "public") \(head)", body)
+        }
+        guard let outer = name.outerName else { return write(&writer) }
+        writer.block("extension \(outer)") { write(&$0) }
+    }
+
     /// Returns the default value of a field.
     func defaultValue(of field: Field) -> String {
         if field.isRepeated { return "[]" }
+        if field.isOptional { return "nil" }
         switch field.type {
         case .scalar(let type):
             switch type {
@@ -63,68 +94,56 @@ extension SwiftGenerator {
             let enumeration = self.schema.enumeration(name)
             let first = enumeration?.cases.first { $0.number == 0 }?.name ?? ""
             return ".\(Naming.enumerationCase(first, of: name))"
-        case .message(let name): return "\(name)()"
+        case .message(let name): return self.schema.emptyValue(of: name)
         }
     }
 
     func structure(_ message: Message, _ writer: inout SourceWriter) {
-        writer.documentation(message.comment)
-        writer.block("public struct \(message.name): Hashable, Sendable") { writer in
-            for (index, oneof) in message.oneofs.enumerated() {
-                self.bodies(index, oneof, of: message, &writer)
+        let head = "struct \(message.name.simpleName): Hashable, Sendable"
+        self.declare(message.name, isInternal: message.isInternal, comment: message.comment, head, &writer) { writer in
+            for index in message.oneofs.indices {
+                self.enumerations(for: index, of: message, &writer)
                 writer.line()
             }
             var parameters: [String] = []
-            var names: [String] = []
+            var statements: [String] = []
             for field in message.storedFields {
                 writer.documentation(field.comment)
-                let property = "public var \(Naming.declared(field.swiftName)): \(field.swiftType)"
+                let name = Naming.declared(field.swiftName)
+                let property = "\(field.isInternal ? Self.internalAccess : "public") var \(name): \(field.swiftType)"
                 writer.line(field.isAdded ? "\(property) = \(self.defaultValue(of: field))" : property)
                 if field.isAdded { continue }
                 let label = Naming.parameter(field.swiftName)
                 parameters.append("\(label): \(field.swiftType) = \(self.defaultValue(of: field))")
-                names.append(field.swiftName)
+                statements.append("self.\(field.swiftName) = \(name)")
             }
-            for oneof in message.oneofs {
-                let name = Naming.property(oneof.name)
+            for (index, oneof) in message.oneofs.enumerated() {
                 writer.documentation(oneof.comment)
-                writer.line("public var \(name): \(self.typeName(of: oneof))?")
-                parameters.append("\(name): \(self.typeName(of: oneof))? = nil")
-                names.append(name)
+                writer.line("\(Self.internalAccess) var \(oneof.anyName): \(oneof.anyTypeName)?")
+                guard message.hasPublicEnum(for: index) else { continue }
+                parameters.append("\(Naming.parameter(oneof.swiftName)): \(oneof.typeName)? = nil")
+                statements.append("self.\(oneof.swiftName) = \(Naming.declared(oneof.swiftName))")
             }
-            if !names.isEmpty { writer.line() }
+            if !message.storedFields.isEmpty || !message.oneofs.isEmpty { writer.line() }
             writer.line("@inlinable")
-            if names.isEmpty {
+            if statements.isEmpty {
                 writer.line("public init() {}")
             } else {
                 writer.list("public init", parameters, " {")
                 writer.indented { writer in
-                    for name in names { writer.line("self.\(name) = \(Naming.declared(name))") }
+                    for statement in statements { writer.line(statement) }
                 }
                 writer.line("}")
             }
         }
     }
 
-    func typeName(of oneof: Oneof) -> String {
-        oneof.name.prefix(1).uppercased() + Naming.property(oneof.name).dropFirst()
-    }
-
-    private func bodies(_ index: Int, _ oneof: Oneof, of message: Message, _ writer: inout SourceWriter) {
-        writer.documentation(oneof.comment)
-        writer.block("public enum \(self.typeName(of: oneof)): Hashable, Sendable") { writer in
-            for field in message.fields where field.oneof == index {
-                let type = self.schema.message(field.swiftElement)
-                writer.documentation(field.comment.isEmpty ? type?.comment ?? "" : field.comment)
-                writer.line("case \(Naming.declared(field.swiftName))(\(field.swiftElement))")
-            }
-        }
-    }
-
     func enumeration(_ enumeration: Enumeration, _ writer: inout SourceWriter) {
         let cases = enumeration.cases.map { ($0, Naming.enumerationCase($0.name, of: enumeration.name)) }
-        writer.documentation(enumeration.comment)
-        writer.block("public struct \(enumeration.name): RawRepresentable, Hashable, Sendable") { writer in
+        let head = "struct \(enumeration.name.simpleName): RawRepresentable, Hashable, Sendable"
+        self.declare(enumeration.name, isInternal: enumeration.isInternal, comment: enumeration.comment, head, &writer)
+        {
+            writer in
             writer.line("public var rawValue: UInt32")
             writer.line()
             writer.line("@inlinable")
@@ -132,8 +151,8 @@ extension SwiftGenerator {
             for (value, name) in cases {
                 writer.line()
                 writer.documentation(value.comment)
-                let name = Naming.declared(name)
-                writer.line("@inlinable public static var \(name): Self { Self(rawValue: \(value.number)) }")
+                let (access, name) = (value.isInternal ? "package" : "public", Naming.declared(name))
+                writer.line("@inlinable \(access) static var \(name): Self { Self(rawValue: \(value.number)) }")
             }
         }
         writer.line()

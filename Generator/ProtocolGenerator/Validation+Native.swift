@@ -104,7 +104,8 @@ extension Validation {
         guard let option = message.nativeOption else { return }
         let exchange = NativeMessage(
             answers: option.answers, protobufOnly: true, needsDatabase: option.needsDatabase, writes: option.writes,
-            interruptible: option.interruptible, responseRevision: option.responseRevision)
+            interruptible: option.interruptible, responseRevision: option.responseRevision, right: option.right,
+            database: option.database)
         if option != exchange {
             self.fail(
                 message.nativePosition,
@@ -175,6 +176,12 @@ extension Validation {
                     "\(field.name) follows \(other.name), which is trailing, so it must be trailing too")
             }
             if place.trailing { trailing = trailing ?? field }
+            if field.isOptional {
+                self.fail(field.nativePosition, "the dqlite encoding has no `optional`; use `trailing` or `since`")
+            }
+            if case .scalar(let type) = field.type, !type.hasNativeForm {
+                self.fail(field.nativePosition, "the dqlite encoding has no form for \(type.name)")
+            }
             self.checkForm(of: field, in: message)
             self.checkRange(of: field, in: message)
             self.checkRevision(of: field, in: message, native)

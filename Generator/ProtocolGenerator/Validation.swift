@@ -12,6 +12,7 @@ struct Validation {
         validation.checkEnumerations()
         validation.checkOneofs()
         validation.checkContainment()
+        validation.checkRights()
         validation.checkNativeMessages()
         for message in schema.messages { validation.checkNativeFields(of: message) }
         validation.checkEnvelope("Request", number: { $0.request })
@@ -38,7 +39,7 @@ struct Validation {
             }
             for message in file.messages {
                 self.require(message.comment, of: message.name, at: message.position)
-                for oneof in message.oneofs where !message.isChoice {
+                for oneof in message.oneofs where !message.isValue {
                     self.require(oneof.comment, of: "\(message.name).\(oneof.name)", at: oneof.position)
                 }
                 for field in message.fields {
@@ -58,17 +59,23 @@ struct Validation {
 
     /// Type names that the generator, its target modules, or the generated files already use.
     private static let takenTypes: Set<String> = [
-        "Any", "Array", "Bool", "Character", "Collection", "Comparable", "Double", "DqliteMessage", "DqliteRowsEncoder",
-        "Duration", "Equatable", "Error", "FrameHeader", "Hashable", "Hasher", "Int", "Int32", "Int64", "MessageKind",
-        "Never", "Optional", "ParameterCursor", "ProtobufMessage", "ProtobufOnlyMessage", "ProtobufReader",
-        "ProtobufRowsEncoder", "ProtobufWriter", "RawRepresentable", "RequestHeader", "RequestKind", "RequestMessage",
-        "RequestWithResponse", "ResponseHeader", "ResponseKind", "ResponseMessage", "Result", "RowCursor", "Self",
-        "Sendable", "Sequence", "Set", "StaticString", "String", "Type", "UInt16", "UInt32", "UInt64", "UInt8",
-        "UnsafeRawBufferPointer", "Void", "WireEncoding", "WireEncodingError", "WireError", "WordReader", "WordWriter",
+        "Any", "AnyRequestKind", "AnyRequestMessage", "AnyRequestWithResponse", "AnyResponseKind", "AnyResponseMessage",
+        "Array", "Bool", "ByteBuffer", "Character", "Collection", "Comparable", "CustomStringConvertible", "Date",
+        "Double", "DqliteMessage",
+        "DqliteRowsEncoder", "Duration", "Equatable", "Error", "Float", "FrameHeader", "Hashable", "Hasher", "Int",
+        "Int32", "Int64", "Logger", "MessageKind", "Never", "Optional", "ParameterCursor", "ProtobufKey",
+        "ProtobufMessage",
+        "ProtobufOnlyMessage", "ProtobufReader", "ProtobufRowsEncoder", "ProtobufWriter", "Protocol",
+        "RawRepresentable", "RequestHeader", "RequestKind", "RequestMessage", "RequestWithResponse", "ResponseHeader",
+        "ResponseKind", "ResponseMessage", "Result", "Right", "RowCursor", "Self", "Sendable", "Sequence", "Set",
+        "StaticString", "String", "Swift", "Task", "Type", "UInt16", "UInt32", "UInt64", "UInt8",
+        "UnsafeRawBufferPointer",
+        "Void", "WireEncoding", "WireEncodingError", "WireError", "WireMessage", "WordReader", "WordWriter",
     ]
     /// Member names that generated messages already use.
     private static let takenMembers: Set<String> = [
-        "body", "hash", "hashValue", "init", "lowestRevision", "newestRevision", "protobufEncodedSize", "reduced",
+        "anyBody", "body", "hash", "hashValue", "init", "lowestRevision", "newestRevision", "protobufEncodedSize",
+        "reduced",
         "responseRevision", "self", "type",
     ]
 
@@ -84,17 +91,27 @@ struct Validation {
         }
     }
 
-    private mutating func checkTypeName(_ name: String, at position: SourcePosition, taken: Set<String>) {
+    private mutating func checkTypeName(_ fullName: String, at position: SourcePosition, taken: Set<String>) {
+        let name = fullName.simpleName
         if taken.contains(name) { self.fail(position, "the name \(name) is already used in Swift") }
         if name.first?.isUppercase != true || name.contains("_") {
             self.fail(position, "\(name) is not a valid type name; write it like ExecSQLRequest")
         }
+        guard let outer = fullName.outerName.flatMap(self.schema.message) else { return }
+        if outer.oneofs.contains(where: { [$0.typeName, $0.anyTypeName].contains(name) }) {
+            self.fail(position, "the name \(name) is already used in Swift, for a oneof of \(outer.name)")
+        }
+        if self.isTopLevel(name) { self.fail(position, "in Swift, \(fullName) would hide \(name); use another name") }
+    }
+
+    private func isTopLevel(_ name: String) -> Bool {
+        self.schema.message(name) != nil || self.schema.enumeration(name) != nil
     }
 
     private mutating func checkMembers(of message: Message) {
         var known: [String: String] = [:]
         for field in message.fields {
-            if field.name.contains(where: \.isUppercase) {
+            if field.name.contains(where: \.isUppercase) || field.name.first?.isLetter != true {
                 self.fail(field.position, "\(field.name) is not a valid field name; write it like database_id")
                 continue
             }
@@ -107,12 +124,20 @@ struct Validation {
             }
             known[name] = field.name
         }
-        for oneof in message.oneofs where !message.isChoice {
-            let name = Naming.property(oneof.name)
-            if let other = known[name] {
-                self.fail(oneof.position, "\(oneof.name) and \(other) have the same Swift name, \(name)")
+        for (index, oneof) in message.oneofs.enumerated() where !message.isValue {
+            if oneof.name.contains(where: \.isUppercase) || oneof.name.first?.isLetter != true {
+                self.fail(oneof.position, "\(oneof.name) is not a valid name for a oneof; write it like database_id")
             }
-            known[name] = oneof.name
+            let isPublic = message.hasPublicEnum(for: index)
+            for name in [oneof.anyName] + (isPublic ? [oneof.swiftName] : []) {
+                if let other = known[name] {
+                    self.fail(oneof.position, "\(oneof.name) and \(other) have the same Swift name, \(name)")
+                }
+                known[name] = oneof.name
+            }
+            if self.isTopLevel(oneof.anyTypeName) {
+                self.fail(oneof.position, "in Swift, \(oneof.name) would hide \(oneof.anyTypeName); use another name")
+            }
         }
     }
 
@@ -138,7 +163,7 @@ struct Validation {
                 if name.first?.isLetter != true {
                     self.fail(value.position, "the Swift name of \(value.name) would be \(name), which is not valid")
                 }
-                if ["init", "rawValue", "self"].contains(name) {
+                if ["description", "hash", "hashValue", "init", "rawValue", "self"].contains(name) {
                     self.fail(value.position, "the name \(name) is already used in Swift")
                 }
                 if let other = known[name] {
@@ -167,7 +192,7 @@ struct Validation {
                         field.nativePosition,
                         "the dqlite encoding supports a oneof only in a message that contains nothing else")
                 } else if case .message = field.type {
-                } else {
+                } else if Envelope(rawValue: message.name) != nil {
                     self.fail(field.typePosition, "a field of this oneof must be a message")
                 }
             }
@@ -178,6 +203,7 @@ struct Validation {
         if message.nativeOption != nil {
             self.fail(message.nativePosition, "a message with a single oneof has no frame; remove the option")
         }
+        if message.name.outerName != nil { self.fail(message.position, "a oneof with native forms cannot be nested") }
         let units = message.fields.filter(\.isUnit)
         if units.count != 1 {
             let position = units.last?.position ?? message.position
@@ -200,6 +226,9 @@ struct Validation {
             }
             if native.since > 0 || native.trailing || native.padding > 0 || native.constant != nil {
                 self.fail(field.nativePosition, "a oneof cannot have `since`, `trailing`, `padding`, or `constant`")
+            }
+            if field.isAdded {
+                self.fail(field.position, "\(message.name) is a public enum in Swift, which cannot grow; use a message")
             }
             if field.number > 13 {
                 self.fail(field.numberPosition, "a type code must be at most 13; 14 and 15 mark the end of the rows")
@@ -230,6 +259,42 @@ struct Validation {
             if case .message(let next) = field.type, self.reaches(target, from: next, &reached) { return true }
         }
         return false
+    }
+
+    // MARK: Rights
+
+    private mutating func checkRights() {
+        for message in self.schema.messages {
+            guard let option = message.nativeOption else { continue }
+            let position = message.nativePosition
+            guard Envelope.request.field(of: message, in: self.schema) != nil else {
+                if option.right != nil || !option.database.isEmpty {
+                    self.fail(position, "only a request can have `right` and `database`")
+                }
+                continue
+            }
+            guard let right = option.right else {
+                self.fail(position, "say who may send \(message.name), for example with `right: ADMINISTER`")
+                continue
+            }
+            if option.writes, right.rawValue < (option.needsDatabase ? Right.read : .write).rawValue {
+                self.fail(position, "a request that writes needs the right WRITE, or READ with `needs_database`")
+            }
+            let needsName = (right == .read || right == .write) && !option.needsDatabase
+            if needsName, self.type(at: option.database, in: message) != .scalar(.string) {
+                self.fail(position, "the right applies to a database, so `database` must name a string of the request")
+            } else if !needsName, !option.database.isEmpty {
+                self.fail(position, "`database` is only for READ and WRITE without `needs_database`")
+            }
+        }
+    }
+
+    /// Returns the type of a field such as `piece.name`, or `nil` unless the path leads to exactly one value.
+    private func type(at path: String, in message: Message) -> FieldType? {
+        path.split(separator: ".").reduce(FieldType.message(message.name)) { (type: FieldType?, name) in
+            guard case .message(let outer) = type else { return nil }
+            return self.schema.message(outer)?.storedFields.first { $0.name == name && $0.modifier.isEmpty }?.type
+        }
     }
 
     // MARK: Envelopes
@@ -294,12 +359,17 @@ struct Validation {
                     field.numberPosition,
                     "\(type) exists only in the protobuf encoding, but the numbers 20 to 275 belong to the dqlite "
                         + "encoding; use 300 or higher")
+            } else if member.isProtobufOnly, field.isAdded, field.number < 300 {
+                self.fail(field.numberPosition, "lower numbers are for the envelope's own fields; use 300 or higher")
             }
         }
     }
 }
 
 extension Message {
+    /// Whether the message is a single oneof with native forms, like `Value`. Its Swift type is an enum.
+    var isValue: Bool { self.isChoice && self.native != nil }
+
     /// Whether the generator writes a view for the message, which reads parameters without copying them.
     var hasView: Bool { self.fields.contains { $0.native?.form == .tuple } }
 }

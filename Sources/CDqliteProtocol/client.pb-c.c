@@ -817,6 +817,366 @@ void   dqlite__cluster_request__free_unpacked
   assert(message->base.descriptor == &dqlite__cluster_request__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__status_request__init
+                     (Dqlite__StatusRequest         *message)
+{
+  static const Dqlite__StatusRequest init_value = DQLITE__STATUS_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__status_request__get_packed_size
+                     (const Dqlite__StatusRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__status_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__status_request__pack
+                     (const Dqlite__StatusRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__status_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__status_request__pack_to_buffer
+                     (const Dqlite__StatusRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__status_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__StatusRequest *
+       dqlite__status_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__StatusRequest *)
+     protobuf_c_message_unpack (&dqlite__status_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__status_request__free_unpacked
+                     (Dqlite__StatusRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__status_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__verify_request__init
+                     (Dqlite__VerifyRequest         *message)
+{
+  static const Dqlite__VerifyRequest init_value = DQLITE__VERIFY_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__verify_request__get_packed_size
+                     (const Dqlite__VerifyRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__verify_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__verify_request__pack
+                     (const Dqlite__VerifyRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__verify_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__verify_request__pack_to_buffer
+                     (const Dqlite__VerifyRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__verify_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__VerifyRequest *
+       dqlite__verify_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__VerifyRequest *)
+     protobuf_c_message_unpack (&dqlite__verify_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__verify_request__free_unpacked
+                     (Dqlite__VerifyRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__verify_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__list_databases_request__init
+                     (Dqlite__ListDatabasesRequest         *message)
+{
+  static const Dqlite__ListDatabasesRequest init_value = DQLITE__LIST_DATABASES_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__list_databases_request__get_packed_size
+                     (const Dqlite__ListDatabasesRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__list_databases_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__list_databases_request__pack
+                     (const Dqlite__ListDatabasesRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__list_databases_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__list_databases_request__pack_to_buffer
+                     (const Dqlite__ListDatabasesRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__list_databases_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ListDatabasesRequest *
+       dqlite__list_databases_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ListDatabasesRequest *)
+     protobuf_c_message_unpack (&dqlite__list_databases_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__list_databases_request__free_unpacked
+                     (Dqlite__ListDatabasesRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__list_databases_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__raise_version_request__init
+                     (Dqlite__RaiseVersionRequest         *message)
+{
+  static const Dqlite__RaiseVersionRequest init_value = DQLITE__RAISE_VERSION_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__raise_version_request__get_packed_size
+                     (const Dqlite__RaiseVersionRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__raise_version_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__raise_version_request__pack
+                     (const Dqlite__RaiseVersionRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__raise_version_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__raise_version_request__pack_to_buffer
+                     (const Dqlite__RaiseVersionRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__raise_version_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__RaiseVersionRequest *
+       dqlite__raise_version_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__RaiseVersionRequest *)
+     protobuf_c_message_unpack (&dqlite__raise_version_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__raise_version_request__free_unpacked
+                     (Dqlite__RaiseVersionRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__raise_version_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__upload_request__init
+                     (Dqlite__UploadRequest         *message)
+{
+  static const Dqlite__UploadRequest init_value = DQLITE__UPLOAD_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__upload_request__get_packed_size
+                     (const Dqlite__UploadRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__upload_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__upload_request__pack
+                     (const Dqlite__UploadRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__upload_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__upload_request__pack_to_buffer
+                     (const Dqlite__UploadRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__upload_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__UploadRequest *
+       dqlite__upload_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__UploadRequest *)
+     protobuf_c_message_unpack (&dqlite__upload_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__upload_request__free_unpacked
+                     (Dqlite__UploadRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__upload_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__resolve_request__init
+                     (Dqlite__ResolveRequest         *message)
+{
+  static const Dqlite__ResolveRequest init_value = DQLITE__RESOLVE_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__resolve_request__get_packed_size
+                     (const Dqlite__ResolveRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__resolve_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__resolve_request__pack
+                     (const Dqlite__ResolveRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__resolve_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__resolve_request__pack_to_buffer
+                     (const Dqlite__ResolveRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__resolve_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ResolveRequest *
+       dqlite__resolve_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ResolveRequest *)
+     protobuf_c_message_unpack (&dqlite__resolve_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__resolve_request__free_unpacked
+                     (Dqlite__ResolveRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__resolve_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__resolve_rows_request__init
+                     (Dqlite__ResolveRowsRequest         *message)
+{
+  static const Dqlite__ResolveRowsRequest init_value = DQLITE__RESOLVE_ROWS_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__resolve_rows_request__get_packed_size
+                     (const Dqlite__ResolveRowsRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__resolve_rows_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__resolve_rows_request__pack
+                     (const Dqlite__ResolveRowsRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__resolve_rows_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__resolve_rows_request__pack_to_buffer
+                     (const Dqlite__ResolveRowsRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__resolve_rows_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ResolveRowsRequest *
+       dqlite__resolve_rows_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ResolveRowsRequest *)
+     protobuf_c_message_unpack (&dqlite__resolve_rows_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__resolve_rows_request__free_unpacked
+                     (Dqlite__ResolveRowsRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__resolve_rows_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__await_change_request__init
+                     (Dqlite__AwaitChangeRequest         *message)
+{
+  static const Dqlite__AwaitChangeRequest init_value = DQLITE__AWAIT_CHANGE_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__await_change_request__get_packed_size
+                     (const Dqlite__AwaitChangeRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__await_change_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__await_change_request__pack
+                     (const Dqlite__AwaitChangeRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__await_change_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__await_change_request__pack_to_buffer
+                     (const Dqlite__AwaitChangeRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__await_change_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__AwaitChangeRequest *
+       dqlite__await_change_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__AwaitChangeRequest *)
+     protobuf_c_message_unpack (&dqlite__await_change_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__await_change_request__free_unpacked
+                     (Dqlite__AwaitChangeRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__await_change_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__upload__init
                      (Dqlite__Upload         *message)
 {
@@ -1265,6 +1625,186 @@ void   dqlite__servers_response__free_unpacked
   if(!message)
     return;
   assert(message->base.descriptor == &dqlite__servers_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__status_response__init
+                     (Dqlite__StatusResponse         *message)
+{
+  static const Dqlite__StatusResponse init_value = DQLITE__STATUS_RESPONSE__INIT;
+  *message = init_value;
+}
+size_t dqlite__status_response__get_packed_size
+                     (const Dqlite__StatusResponse *message)
+{
+  assert(message->base.descriptor == &dqlite__status_response__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__status_response__pack
+                     (const Dqlite__StatusResponse *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__status_response__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__status_response__pack_to_buffer
+                     (const Dqlite__StatusResponse *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__status_response__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__StatusResponse *
+       dqlite__status_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__StatusResponse *)
+     protobuf_c_message_unpack (&dqlite__status_response__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__status_response__free_unpacked
+                     (Dqlite__StatusResponse *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__status_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__verify_response__init
+                     (Dqlite__VerifyResponse         *message)
+{
+  static const Dqlite__VerifyResponse init_value = DQLITE__VERIFY_RESPONSE__INIT;
+  *message = init_value;
+}
+size_t dqlite__verify_response__get_packed_size
+                     (const Dqlite__VerifyResponse *message)
+{
+  assert(message->base.descriptor == &dqlite__verify_response__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__verify_response__pack
+                     (const Dqlite__VerifyResponse *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__verify_response__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__verify_response__pack_to_buffer
+                     (const Dqlite__VerifyResponse *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__verify_response__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__VerifyResponse *
+       dqlite__verify_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__VerifyResponse *)
+     protobuf_c_message_unpack (&dqlite__verify_response__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__verify_response__free_unpacked
+                     (Dqlite__VerifyResponse *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__verify_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__list_databases_response__init
+                     (Dqlite__ListDatabasesResponse         *message)
+{
+  static const Dqlite__ListDatabasesResponse init_value = DQLITE__LIST_DATABASES_RESPONSE__INIT;
+  *message = init_value;
+}
+size_t dqlite__list_databases_response__get_packed_size
+                     (const Dqlite__ListDatabasesResponse *message)
+{
+  assert(message->base.descriptor == &dqlite__list_databases_response__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__list_databases_response__pack
+                     (const Dqlite__ListDatabasesResponse *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__list_databases_response__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__list_databases_response__pack_to_buffer
+                     (const Dqlite__ListDatabasesResponse *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__list_databases_response__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ListDatabasesResponse *
+       dqlite__list_databases_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ListDatabasesResponse *)
+     protobuf_c_message_unpack (&dqlite__list_databases_response__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__list_databases_response__free_unpacked
+                     (Dqlite__ListDatabasesResponse *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__list_databases_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__raise_version_response__init
+                     (Dqlite__RaiseVersionResponse         *message)
+{
+  static const Dqlite__RaiseVersionResponse init_value = DQLITE__RAISE_VERSION_RESPONSE__INIT;
+  *message = init_value;
+}
+size_t dqlite__raise_version_response__get_packed_size
+                     (const Dqlite__RaiseVersionResponse *message)
+{
+  assert(message->base.descriptor == &dqlite__raise_version_response__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__raise_version_response__pack
+                     (const Dqlite__RaiseVersionResponse *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__raise_version_response__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__raise_version_response__pack_to_buffer
+                     (const Dqlite__RaiseVersionResponse *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__raise_version_response__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__RaiseVersionResponse *
+       dqlite__raise_version_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__RaiseVersionResponse *)
+     protobuf_c_message_unpack (&dqlite__raise_version_response__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__raise_version_response__free_unpacked
+                     (Dqlite__RaiseVersionResponse *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__raise_version_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
 void   dqlite__node_report__init
@@ -2848,6 +3388,269 @@ const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
   (ProtobufCMessageInit) dqlite__cluster_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
+#define dqlite__status_request__field_descriptors NULL
+#define dqlite__status_request__field_indices_by_name NULL
+#define dqlite__status_request__number_ranges NULL
+const ProtobufCMessageDescriptor dqlite__status_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.StatusRequest",
+  "StatusRequest",
+  "Dqlite__StatusRequest",
+  "dqlite",
+  sizeof(Dqlite__StatusRequest),
+  0,
+  dqlite__status_request__field_descriptors,
+  dqlite__status_request__field_indices_by_name,
+  0,  dqlite__status_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__status_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__verify_request__field_descriptors[2] =
+{
+  {
+    "index",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VerifyRequest, index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "reads_pages",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VerifyRequest, reads_pages),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__verify_request__field_indices_by_name[] = {
+  0,   /* field[0] = index */
+  1,   /* field[1] = reads_pages */
+};
+static const ProtobufCIntRange dqlite__verify_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__verify_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.VerifyRequest",
+  "VerifyRequest",
+  "Dqlite__VerifyRequest",
+  "dqlite",
+  sizeof(Dqlite__VerifyRequest),
+  2,
+  dqlite__verify_request__field_descriptors,
+  dqlite__verify_request__field_indices_by_name,
+  1,  dqlite__verify_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__verify_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+#define dqlite__list_databases_request__field_descriptors NULL
+#define dqlite__list_databases_request__field_indices_by_name NULL
+#define dqlite__list_databases_request__number_ranges NULL
+const ProtobufCMessageDescriptor dqlite__list_databases_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ListDatabasesRequest",
+  "ListDatabasesRequest",
+  "Dqlite__ListDatabasesRequest",
+  "dqlite",
+  sizeof(Dqlite__ListDatabasesRequest),
+  0,
+  dqlite__list_databases_request__field_descriptors,
+  dqlite__list_databases_request__field_indices_by_name,
+  0,  dqlite__list_databases_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__list_databases_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+#define dqlite__raise_version_request__field_descriptors NULL
+#define dqlite__raise_version_request__field_indices_by_name NULL
+#define dqlite__raise_version_request__number_ranges NULL
+const ProtobufCMessageDescriptor dqlite__raise_version_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.RaiseVersionRequest",
+  "RaiseVersionRequest",
+  "Dqlite__RaiseVersionRequest",
+  "dqlite",
+  sizeof(Dqlite__RaiseVersionRequest),
+  0,
+  dqlite__raise_version_request__field_descriptors,
+  dqlite__raise_version_request__field_indices_by_name,
+  0,  dqlite__raise_version_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__raise_version_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__upload_request__field_descriptors[1] =
+{
+  {
+    "piece",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__UploadRequest, piece),
+    &dqlite__upload__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__upload_request__field_indices_by_name[] = {
+  0,   /* field[0] = piece */
+};
+static const ProtobufCIntRange dqlite__upload_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__upload_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.UploadRequest",
+  "UploadRequest",
+  "Dqlite__UploadRequest",
+  "dqlite",
+  sizeof(Dqlite__UploadRequest),
+  1,
+  dqlite__upload_request__field_descriptors,
+  dqlite__upload_request__field_indices_by_name,
+  1,  dqlite__upload_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__upload_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__resolve_request__field_descriptors[3] =
+{
+  {
+    "session",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ResolveRequest, session),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "sequence",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ResolveRequest, sequence),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "after",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ResolveRequest, after),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__resolve_request__field_indices_by_name[] = {
+  2,   /* field[2] = after */
+  1,   /* field[1] = sequence */
+  0,   /* field[0] = session */
+};
+static const ProtobufCIntRange dqlite__resolve_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor dqlite__resolve_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ResolveRequest",
+  "ResolveRequest",
+  "Dqlite__ResolveRequest",
+  "dqlite",
+  sizeof(Dqlite__ResolveRequest),
+  3,
+  dqlite__resolve_request__field_descriptors,
+  dqlite__resolve_request__field_indices_by_name,
+  1,  dqlite__resolve_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__resolve_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__resolve_rows_request__field_descriptors[1] =
+{
+  {
+    "write",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ResolveRowsRequest, write),
+    &dqlite__resolve_request__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__resolve_rows_request__field_indices_by_name[] = {
+  0,   /* field[0] = write */
+};
+static const ProtobufCIntRange dqlite__resolve_rows_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__resolve_rows_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ResolveRowsRequest",
+  "ResolveRowsRequest",
+  "Dqlite__ResolveRowsRequest",
+  "dqlite",
+  sizeof(Dqlite__ResolveRowsRequest),
+  1,
+  dqlite__resolve_rows_request__field_descriptors,
+  dqlite__resolve_rows_request__field_indices_by_name,
+  1,  dqlite__resolve_rows_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__resolve_rows_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+#define dqlite__await_change_request__field_descriptors NULL
+#define dqlite__await_change_request__field_indices_by_name NULL
+#define dqlite__await_change_request__number_ranges NULL
+const ProtobufCMessageDescriptor dqlite__await_change_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.AwaitChangeRequest",
+  "AwaitChangeRequest",
+  "Dqlite__AwaitChangeRequest",
+  "dqlite",
+  sizeof(Dqlite__AwaitChangeRequest),
+  0,
+  dqlite__await_change_request__field_descriptors,
+  dqlite__await_change_request__field_indices_by_name,
+  0,  dqlite__await_change_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__await_change_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
 static const ProtobufCFieldDescriptor dqlite__upload__field_descriptors[7] =
 {
   {
@@ -3078,7 +3881,7 @@ const ProtobufCMessageDescriptor dqlite__weight_request__descriptor =
   (ProtobufCMessageInit) dqlite__weight_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[6] =
 {
   {
     "code",
@@ -3140,6 +3943,18 @@ static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "unknown_request",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__FailureResponse, unknown_request),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   4,   /* field[4] = awaited_write_lock */
@@ -3147,11 +3962,12 @@ static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   3,   /* field[3] = leader_address */
   1,   /* field[1] = message */
   2,   /* field[2] = outcome */
+  5,   /* field[5] = unknown_request */
 };
 static const ProtobufCIntRange dqlite__failure_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
 {
@@ -3161,7 +3977,7 @@ const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
   "Dqlite__FailureResponse",
   "dqlite",
   sizeof(Dqlite__FailureResponse),
-  5,
+  6,
   dqlite__failure_response__field_descriptors,
   dqlite__failure_response__field_indices_by_name,
   1,  dqlite__failure_response__number_ranges,
@@ -3473,6 +4289,171 @@ const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
   dqlite__servers_response__field_indices_by_name,
   1,  dqlite__servers_response__number_ranges,
   (ProtobufCMessageInit) dqlite__servers_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__status_response__field_descriptors[1] =
+{
+  {
+    "report",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatusResponse, report),
+    &dqlite__node_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__status_response__field_indices_by_name[] = {
+  0,   /* field[0] = report */
+};
+static const ProtobufCIntRange dqlite__status_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__status_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.StatusResponse",
+  "StatusResponse",
+  "Dqlite__StatusResponse",
+  "dqlite",
+  sizeof(Dqlite__StatusResponse),
+  1,
+  dqlite__status_response__field_descriptors,
+  dqlite__status_response__field_indices_by_name,
+  1,  dqlite__status_response__number_ranges,
+  (ProtobufCMessageInit) dqlite__status_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__verify_response__field_descriptors[2] =
+{
+  {
+    "copy",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__VerifyResponse, copy),
+    &dqlite__copy_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "servers",
+    2,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__VerifyResponse, n_servers),
+    offsetof(Dqlite__VerifyResponse, servers),
+    &dqlite__server__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__verify_response__field_indices_by_name[] = {
+  0,   /* field[0] = copy */
+  1,   /* field[1] = servers */
+};
+static const ProtobufCIntRange dqlite__verify_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__verify_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.VerifyResponse",
+  "VerifyResponse",
+  "Dqlite__VerifyResponse",
+  "dqlite",
+  sizeof(Dqlite__VerifyResponse),
+  2,
+  dqlite__verify_response__field_descriptors,
+  dqlite__verify_response__field_indices_by_name,
+  1,  dqlite__verify_response__number_ranges,
+  (ProtobufCMessageInit) dqlite__verify_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__list_databases_response__field_descriptors[1] =
+{
+  {
+    "names",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_STRING,
+    offsetof(Dqlite__ListDatabasesResponse, n_names),
+    offsetof(Dqlite__ListDatabasesResponse, names),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__list_databases_response__field_indices_by_name[] = {
+  0,   /* field[0] = names */
+};
+static const ProtobufCIntRange dqlite__list_databases_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__list_databases_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ListDatabasesResponse",
+  "ListDatabasesResponse",
+  "Dqlite__ListDatabasesResponse",
+  "dqlite",
+  sizeof(Dqlite__ListDatabasesResponse),
+  1,
+  dqlite__list_databases_response__field_descriptors,
+  dqlite__list_databases_response__field_indices_by_name,
+  1,  dqlite__list_databases_response__number_ranges,
+  (ProtobufCMessageInit) dqlite__list_databases_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__raise_version_response__field_descriptors[1] =
+{
+  {
+    "version",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__RaiseVersionResponse, version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__raise_version_response__field_indices_by_name[] = {
+  0,   /* field[0] = version */
+};
+static const ProtobufCIntRange dqlite__raise_version_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__raise_version_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.RaiseVersionResponse",
+  "RaiseVersionResponse",
+  "Dqlite__RaiseVersionResponse",
+  "dqlite",
+  sizeof(Dqlite__RaiseVersionResponse),
+  1,
+  dqlite__raise_version_response__field_descriptors,
+  dqlite__raise_version_response__field_indices_by_name,
+  1,  dqlite__raise_version_response__number_ranges,
+  (ProtobufCMessageInit) dqlite__raise_version_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[23] =
@@ -4159,7 +5140,7 @@ const ProtobufCMessageDescriptor dqlite__database_digest__descriptor =
   (ProtobufCMessageInit) dqlite__database_digest__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[6] =
+static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[7] =
 {
   {
     "database_id",
@@ -4233,11 +5214,24 @@ static const ProtobufCFieldDescriptor dqlite__database_response__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "features",
+    7,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_ENUM,
+    offsetof(Dqlite__DatabaseResponse, n_features),
+    offsetof(Dqlite__DatabaseResponse, features),
+    &dqlite__feature__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_PACKED,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__database_response__field_indices_by_name[] = {
   2,   /* field[2] = cluster_number */
   0,   /* field[0] = database_id */
   1,   /* field[1] = exactly_once_session */
+  6,   /* field[6] = features */
   3,   /* field[3] = heartbeat_interval_ms */
   5,   /* field[5] = serves_local_reads */
   4,   /* field[4] = shares_connections */
@@ -4245,7 +5239,7 @@ static const unsigned dqlite__database_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__database_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
 {
@@ -4255,7 +5249,7 @@ const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
   "Dqlite__DatabaseResponse",
   "dqlite",
   sizeof(Dqlite__DatabaseResponse),
-  6,
+  7,
   dqlite__database_response__field_descriptors,
   dqlite__database_response__field_indices_by_name,
   1,  dqlite__database_response__number_ranges,
@@ -4705,5 +5699,39 @@ const ProtobufCEnumDescriptor dqlite__write_outcome__descriptor =
   dqlite__write_outcome__enum_values_by_name,
   1,
   dqlite__write_outcome__value_ranges,
+  NULL,NULL,NULL,NULL   /* reserved[1234] */
+};
+static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[5] =
+{
+  { "FEATURE_UNSPECIFIED", "DQLITE__FEATURE__FEATURE_UNSPECIFIED", 0 },
+  { "FEATURE_SHARED_CONNECTIONS", "DQLITE__FEATURE__FEATURE_SHARED_CONNECTIONS", 1 },
+  { "FEATURE_LOCAL_READS", "DQLITE__FEATURE__FEATURE_LOCAL_READS", 2 },
+  { "FEATURE_RESOLVE", "DQLITE__FEATURE__FEATURE_RESOLVE", 3 },
+  { "FEATURE_AWAIT_CHANGE", "DQLITE__FEATURE__FEATURE_AWAIT_CHANGE", 4 },
+};
+static const ProtobufCIntRange dqlite__feature__value_ranges[] = {
+{0, 0},{0, 5}
+};
+static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[5] =
+{
+  { "FEATURE_AWAIT_CHANGE", 4 },
+  { "FEATURE_LOCAL_READS", 2 },
+  { "FEATURE_RESOLVE", 3 },
+  { "FEATURE_SHARED_CONNECTIONS", 1 },
+  { "FEATURE_UNSPECIFIED", 0 },
+};
+const ProtobufCEnumDescriptor dqlite__feature__descriptor =
+{
+  PROTOBUF_C__ENUM_DESCRIPTOR_MAGIC,
+  "dqlite.Feature",
+  "Feature",
+  "Dqlite__Feature",
+  "dqlite",
+  5,
+  dqlite__feature__enum_values_by_number,
+  5,
+  dqlite__feature__enum_values_by_name,
+  1,
+  dqlite__feature__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };

@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[43] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[51] =
 {
   {
     "request_id",
@@ -871,6 +871,102 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[43] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "status",
+    301,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, status),
+    &dqlite__status_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "verify",
+    302,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, verify),
+    &dqlite__verify_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "list_databases",
+    303,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, list_databases),
+    &dqlite__list_databases_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "raise_version",
+    304,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, raise_version),
+    &dqlite__raise_version_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "upload",
+    305,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, upload),
+    &dqlite__upload_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "resolve",
+    306,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, resolve),
+    &dqlite__resolve_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "resolve_rows",
+    307,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, resolve_rows),
+    &dqlite__resolve_rows_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "await_change",
+    308,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, await_change),
+    &dqlite__await_change_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "sends_heartbeats",
     1000,
     PROTOBUF_C_LABEL_NONE,
@@ -934,7 +1030,8 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[43] =
 static const unsigned dqlite__request__field_indices_by_name[] = {
   28,   /* field[28] = add */
   29,   /* field[29] = assign */
-  42,   /* field[42] = awaits_change */
+  45,   /* field[45] = await_change */
+  50,   /* field[50] = awaits_change */
   12,   /* field[12] = batch */
   9,   /* field[9] = cancel */
   17,   /* field[17] = client */
@@ -953,26 +1050,33 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   23,   /* field[23] = finalize */
   10,   /* field[10] = grant */
   18,   /* field[18] = heartbeat */
-  41,   /* field[41] = holds_snapshot */
+  49,   /* field[49] = holds_snapshot */
   13,   /* field[13] = in_transaction */
   26,   /* field[26] = interrupt */
   16,   /* field[16] = leader */
+  40,   /* field[40] = list_databases */
   5,   /* field[5] = maximum_staleness_ms */
   6,   /* field[6] = minimum_commit_index */
   19,   /* field[19] = open */
   20,   /* field[20] = prepare */
   22,   /* field[22] = query */
   25,   /* field[25] = query_sql */
+  41,   /* field[41] = raise_version */
   4,   /* field[4] = read_consistency */
   30,   /* field[30] = remove */
   0,   /* field[0] = request_id */
+  43,   /* field[43] = resolve */
   15,   /* field[15] = resolve_after */
-  38,   /* field[38] = sends_heartbeats */
+  44,   /* field[44] = resolve_rows */
+  46,   /* field[46] = sends_heartbeats */
   1,   /* field[1] = session_id */
+  38,   /* field[38] = status */
   2,   /* field[2] = timeout_ms */
   33,   /* field[33] = transfer */
-  40,   /* field[40] = wants_commit_index */
-  39,   /* field[39] = wants_declared_types */
+  42,   /* field[42] = upload */
+  39,   /* field[39] = verify */
+  48,   /* field[48] = wants_commit_index */
+  47,   /* field[47] = wants_declared_types */
   35,   /* field[35] = weight */
   3,   /* field[3] = window */
 };
@@ -982,8 +1086,8 @@ static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
   { 18, 14 },
   { 276, 36 },
   { 300, 37 },
-  { 1000, 38 },
-  { 0, 43 }
+  { 1000, 46 },
+  { 0, 51 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -993,7 +1097,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  43,
+  51,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   5,  dqlite__request__number_ranges,
@@ -1158,7 +1262,7 @@ const ProtobufCMessageDescriptor dqlite__batch_request__descriptor =
   (ProtobufCMessageInit) dqlite__batch_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[17] =
+static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[21] =
 {
   {
     "request_id",
@@ -1364,6 +1468,54 @@ static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[17] =
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "status",
+    300,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Response, body_case),
+    offsetof(Dqlite__Response, status),
+    &dqlite__status_response__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "verify",
+    301,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Response, body_case),
+    offsetof(Dqlite__Response, verify),
+    &dqlite__verify_response__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "list_databases",
+    302,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Response, body_case),
+    offsetof(Dqlite__Response, list_databases),
+    &dqlite__list_databases_response__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "raise_version",
+    303,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Response, body_case),
+    offsetof(Dqlite__Response, raise_version),
+    &dqlite__raise_version_response__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__response__field_indices_by_name[] = {
   3,   /* field[3] = applied_index */
@@ -1374,22 +1526,27 @@ static const unsigned dqlite__response__field_indices_by_name[] = {
   14,   /* field[14] = empty */
   6,   /* field[6] = failure */
   15,   /* field[15] = files */
+  19,   /* field[19] = list_databases */
   16,   /* field[16] = metadata */
   2,   /* field[2] = more */
+  20,   /* field[20] = raise_version */
   0,   /* field[0] = request_id */
   12,   /* field[12] = result */
   13,   /* field[13] = rows */
   7,   /* field[7] = server */
   9,   /* field[9] = servers */
   11,   /* field[11] = statement */
+  17,   /* field[17] = status */
+  18,   /* field[18] = verify */
   8,   /* field[8] = welcome */
 };
-static const ProtobufCIntRange dqlite__response__number_ranges[3 + 1] =
+static const ProtobufCIntRange dqlite__response__number_ranges[4 + 1] =
 {
   { 1, 0 },
   { 10, 4 },
   { 20, 6 },
-  { 0, 17 }
+  { 300, 17 },
+  { 0, 21 }
 };
 const ProtobufCMessageDescriptor dqlite__response__descriptor =
 {
@@ -1399,10 +1556,10 @@ const ProtobufCMessageDescriptor dqlite__response__descriptor =
   "Dqlite__Response",
   "dqlite",
   sizeof(Dqlite__Response),
-  17,
+  21,
   dqlite__response__field_descriptors,
   dqlite__response__field_indices_by_name,
-  3,  dqlite__response__number_ranges,
+  4,  dqlite__response__number_ranges,
   (ProtobufCMessageInit) dqlite__response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -91,7 +91,7 @@ final class LocalTransport: LinkTransport {
                 return .failure(.tooManyRequests(limit))
             }
             state.calls[request.id] = Call(request: request, reply: reply)
-            if header.kind?.message.needsDatabase == true { self.setTimer(at: request.deadline, &state) }
+            if header.anyKind?.message.needsDatabase == true { self.setTimer(at: request.deadline, &state) }
             let envelope = RequestEnvelope(header: header, body: request.bytes)
             return .success(state.scheduler.received(envelope, now: self.eventLoop.now))
         }
@@ -175,12 +175,15 @@ final class LocalTransport: LinkTransport {
     }
 
     /// Starts a request. Returns its response if it has ended without the node's threads.
-    private func start(_ job: Job, in slot: Slot?) -> Response.Body? {
-        guard self.state.withLock({ $0.calls[job.id]?.reply })?.markSent() == true, let kind = job.envelope.header.kind
+    private func start(_ job: Job, in slot: Slot?) -> Response.AnyBody? {
+        guard self.state.withLock({ $0.calls[job.id]?.reply })?.markSent() == true,
+            let kind = job.envelope.header.anyKind
         else { return EngineError.interrupted("canceled").response }
         do throws(EngineError) {
-            if kind.message.needsDatabase, let slot { return try self.startStatement(job, kind, in: slot) }
-            let respond: @Sendable (Response.Body) -> Void = { response in
+            if kind.message.needsDatabase, let slot, let statement = job.envelope.header.kind {
+                return try self.startStatement(job, statement, in: slot)
+            }
+            let respond: @Sendable (Response.AnyBody) -> Void = { response in
                 let next = self.end(job, in: slot) { self.deliver(response, to: $0) }
                 if let slot { self.run(next, in: slot) }
             }
@@ -203,7 +206,8 @@ final class LocalTransport: LinkTransport {
         }
     }
 
-    private func startStatement(_ job: Job, _ kind: RequestKind, in slot: Slot) throws(EngineError) -> Response.Body? {
+    private func startStatement(_ job: Job, _ kind: RequestKind, in slot: Slot) throws(EngineError) -> Response.AnyBody?
+    {
         let sink = try self.sessions.withLock { sessions throws(EngineError) in
             let former = sessions.slots[slot]
             let sink = try sessions.slots.sink(for: job.envelope, in: slot, make: self.makeSink)
@@ -236,8 +240,10 @@ final class LocalTransport: LinkTransport {
     /// Ends the request in a slot.
     ///
     /// - Parameter rejectedRow: The size of a row that is too large, if that is why the request has failed.
-    func end(in slot: Slot, with response: Response.Body, rejectedRow: Int? = nil) {
+    func end(in slot: Slot, with response: Response.AnyBody, rejectedRow: Int? = nil) {
         guard let job = self.state.withLock({ $0.scheduler.job(in: slot) }) else { return }
+        var response = response
+        if job.envelope.omitsResult, case .result = response { response = .empty(EmptyResponse()) }
         let next = self.end(job, in: slot) { call in
             guard let size = rejectedRow else { return self.deliver(response, to: call) }
             call.reply.fail(
@@ -278,10 +284,10 @@ final class LocalTransport: LinkTransport {
         let (call, next) = self.state.withLock { state -> (Call?, Job?) in
             let call = state.calls.removeValue(forKey: job.id)
             if slot == nil { state.scheduler.finishedDetached(job.id) }
-            let keepsSession = job.envelope.header.kind != .closeSession
+            let keepsSession = job.envelope.header.anyKind != .closeSession
             return (call, slot.flatMap { state.scheduler.finished($0, keepsSession: keepsSession) })
         }
-        self.caller.finished(job.envelope.header.kind, since: job.start, failed: call.map(deliver) != true)
+        self.caller.finished(job.envelope.header.anyKind, since: job.start, failed: call.map(deliver) != true)
         return next
     }
 
@@ -292,7 +298,7 @@ final class LocalTransport: LinkTransport {
         }
     }
 
-    private func deliver(_ response: Response.Body, to call: Call) -> Bool {
+    private func deliver(_ response: Response.AnyBody, to call: Call) -> Bool {
         guard case .failure(let failure) = response else {
             call.reply.succeed(response)
             return true

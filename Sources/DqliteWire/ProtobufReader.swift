@@ -79,6 +79,13 @@ public struct ProtobufReader {
         return Int64(bitPattern: value >> 1) ^ -Int64(bitPattern: value & 1)
     }
 
+    /// Reads a signed integer in zigzag encoding (`sint32`), and ignores all but the low 32 bits of the varint.
+    @inlinable @inline(__always)
+    package mutating func zigzag32() throws(WireError) -> Int32 {
+        let value = UInt32(truncatingIfNeeded: try self.varint())
+        return Int32(bitPattern: value >> 1) ^ -Int32(bitPattern: value & 1)
+    }
+
     /// Reads 64 bits.
     @inlinable @inline(__always)
     public mutating func fixed64() throws(WireError) -> UInt64 {

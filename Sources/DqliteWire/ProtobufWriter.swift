@@ -57,6 +57,14 @@ public struct ProtobufWriter {
         self.position += 8
     }
 
+    /// Writes 32 bits.
+    @inlinable @inline(__always)
+    package mutating func fixed32(_ value: UInt32) {
+        assert(self.end - self.position >= 4)
+        self.position.storeBytes(of: value.littleEndian, as: UInt32.self)
+        self.position += 4
+    }
+
     /// Writes length-delimited bytes.
     @inlinable @inline(__always)
     public mutating func bytes(_ source: UnsafeRawBufferPointer) {
@@ -99,6 +107,13 @@ extension ProtobufWriter {
     public mutating func fixed64(_ value: UInt64, key: UInt32) {
         self.key(key)
         self.fixed64(value)
+    }
+
+    /// Writes a field that contains 32 bits.
+    @inlinable @inline(__always)
+    package mutating func fixed32(_ value: UInt32, key: UInt32) {
+        self.key(key)
+        self.fixed32(value)
     }
 
     /// Writes a field that contains bytes.

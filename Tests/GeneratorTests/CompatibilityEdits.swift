@@ -215,7 +215,7 @@ extension CompatibilityTests {
         SchemaEdit(
             title: "a lowered revision",
             edits: [
-                ("{ request: 4, revision: 1, answers", "{ request: 4, answers"),
+                ("request: 4, revision: 1, answers", "request: 4, answers"),
                 ("{ response: 5, revision: 1 }", "{ response: 5 }"),
                 (
                     "uint64 tail_offset = 4 [(schema.native) = { form: WORD, since: 1 }]",
@@ -226,7 +226,7 @@ extension CompatibilityTests {
             finding: "the revision of PrepareRequest changed from 1 to 0"),
         SchemaEdit(
             title: "another response",
-            edits: [("{ request: 14, answers: \"EmptyResponse\" }", "{ request: 14, answers: \"ResultResponse\" }")],
+            edits: [("{ request: 14, answers: \"EmptyResponse\"", "{ request: 14, answers: \"ResultResponse\"")],
             at: ("request: 14", "option"),
             finding: "the response of RemoveRequest changed from EmptyResponse to ResultResponse"),
         SchemaEdit(
@@ -462,7 +462,8 @@ extension CompatibilityTests {
                 ("    BatchRequest batch = 13;\n", ""),
                 (
                     "message BatchRequest {\n"
-                        + "  option (schema.native_message) = { protobuf_only: true, answers: \"BatchResponse\" };\n\n"
+                        + "  option (schema.native_message) = { protobuf_only: true, answers: \"BatchResponse\", "
+                        + "right: CONNECT };\n\n"
                         + "  // The statements, which run in order.\n"
                         + "  repeated ExecSQLRequest statements = 1;\n"
                         + "  // Whether all statements run in one transaction.\n  bool atomic = 2;\n}\n", ""

@@ -108,7 +108,7 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
     private static let weightRequest = """
         // Sets the weight of the node that receives the request.
         message WeightRequest {
-          option (schema.native_message) = { request: 19, answers: "EmptyResponse" };
+          option (schema.native_message) = { request: 19, answers: "EmptyResponse", right: ADMINISTER };
 
           // The weight.
           uint64 weight = 1 [(schema.native) = { form: WORD }];

@@ -43,7 +43,7 @@ import Testing
         let empty = """
             // Ends the session that `session_id` of the envelope names.
             message CloseSessionRequest {
-              option (schema.native_message) = { protobuf_only: true, answers: "EmptyResponse" };
+              option (schema.native_message) = { protobuf_only: true, answers: "EmptyResponse", right: CONNECT };
             }
 
 

@@ -10,6 +10,11 @@ import Testing
         "// A message.\nmessage M {\(option)\n\(fields)\n}"
     }
 
+    private static func request(_ options: String) -> String {
+        "// A.\nmessage ARequest {\noption (schema.native_message) = { \(options) };\n}\n"
+            + "// R.\nmessage Request {\n// B.\noneof body {\nARequest a = 300;\n}\n}"
+    }
+
     private static let numbered = "// A number.\nuint64 a = 1 "
 
     struct Mistake: Sendable, CustomTestStringConvertible {
@@ -101,22 +106,34 @@ import Testing
 
     static let features = [
         Mistake(
-            "optional", Self.message("// A.\noptional uint64 a = 1;"),
-            "9:1: error: `optional` is not supported, because protobuf-c does not know it; define a meaning for zero "
-                + "or empty, or use a oneof"
-        ),
+            "optional in the dqlite encoding",
+            Self.message("// A.\noptional uint64 a = 1 [(schema.native) = { form: WORD }];"),
+            "9:24: error: the dqlite encoding has no `optional`; use `trailing` or `since`"),
         Mistake(
             "a map", Self.message("// A.\nmap<string, string> a = 1;"),
             "9:1: error: maps are not supported; use a repeated message with a key and a value"),
         Mistake(
-            "a float", Self.message("// A.\nfloat a = 1;"),
-            "9:1: error: float is not supported; use double, [u]int32, [u]int64, sint64, or fixed64"),
+            "a float in the dqlite encoding", Self.message("// A.\nfloat a = 1 [(schema.native) = { form: HALF }];"),
+            "9:14: error: the dqlite encoding has no form for float"),
         Mistake(
-            "a nested message", Self.message("message Inner {}"),
-            "8:9: error: Inner is nested; declare messages at the top level of the file"),
+            "a nested type that hides another", Self.message("// I.\nmessage M {}"),
+            "9:9: error: in Swift, M.M would hide M; use another name"),
         Mistake(
-            "a nested enumeration", Self.message("enum Inner { INNER_A = 0; }"),
-            "8:6: error: Inner is nested; declare enumerations at the top level of the file"),
+            "a macro of C", Self.message("// A.\nint32 errno = 1;"),
+            "9:7: error: C code cannot have a field named errno; use another name"),
+        Mistake(
+            "a type with the name of a oneof in C",
+            Self.message("// I.\nmessage KindCase {}\n// O.\noneof kind {\n// A.\nbool a = 1;\n}"),
+            "9:9: error: another type has the same name in C, which ignores case; use another name"),
+        Mistake(
+            "a write for everyone", Self.request("protobuf_only: true, writes: true, right: CONNECT"),
+            "8:1: error: a request that writes needs the right WRITE, or READ with `needs_database`"),
+        Mistake(
+            "a request without a right", Self.request("protobuf_only: true"),
+            "8:1: error: say who may send ARequest, for example with `right: ADMINISTER`"),
+        Mistake(
+            "a right without its database", Self.request("protobuf_only: true, right: WRITE, database: \"name\""),
+            "8:1: error: the right applies to a database, so `database` must name a string of the request"),
         Mistake("a service", "service S {}", "6:1: error: services are not supported"),
         Mistake(
             "a message that contains itself", Self.message("// A.\nM a = 1;"), "9:1: error: M contains itself through a"

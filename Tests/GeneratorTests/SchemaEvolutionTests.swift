@@ -44,7 +44,7 @@ import Testing
             with: """
                 // Sends a word to the node.
                 message EchoRequest {
-                  option (schema.native_message) = { request: 250, answers: "EmptyResponse" };
+                  option (schema.native_message) = { request: 250, answers: "EmptyResponse", right: CONNECT };
 
                   // The word.
                   string word = 1 [(schema.native) = { form: TEXT }];

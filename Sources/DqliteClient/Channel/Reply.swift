@@ -43,7 +43,7 @@ package struct Reply: Sendable {
     }
 
     /// Ends the request with the response of a node in the same process.
-    package func succeed(_ response: Response.Body) {
+    package func succeed(_ response: Response.AnyBody) {
         self.succeed(ReceivedResponse(encoding: .protobuf, revision: 0, body: ByteBuffer(), decoded: response))
     }
 

@@ -72,7 +72,7 @@ final class MemberConnection: Sendable {
     /// Whether the node supports exactly-once writes, and is in another process.
     var hasExactlyOnceSocket: Bool { self.first.opened.exactlyOnceSession != 0 && !self.first.link.isLocal }
 
-    var servesLocalReads: Bool { self.first.opened.servesLocalReads }
+    var servesLocalReads: Bool { self.first.opened.has(.localReads) }
 
     var isOpen: Bool { self.first.isOpen }
 

@@ -96,10 +96,8 @@ public struct DqliteCluster: Sendable {
 
     func report(of address: DqliteAddress) async throws(DqliteError) -> NodeReport {
         try await self.withConnection(to: address) { connection throws(DqliteError) in
-            var request = ClusterRequest(format: 1)
-            request.reportsStatus = true
-            let response = try await connection.ask(request, .defaults)
-            if let report = response.reports.first { return report }
+            if let status = try await connection.askIfSupported(StatusRequest(), .defaults) { return status.report }
+            let response = try await connection.ask(ClusterRequest(format: 1), .defaults)
             // An older node names itself as the leader only while it serves clients.
             var report = NodeReport()
             report.members = response.servers.map {

@@ -1,5 +1,6 @@
 import DqliteProtocol
 public import NIOCore
+import Synchronization
 
 /// A node's description of itself.
 public struct DqliteNodeMetadata: Hashable, Sendable {
@@ -92,10 +93,7 @@ extension DqliteConnection {
     public func raiseClusterVersion(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> Int? {
-        var request = ClusterRequest(format: 1)
-        request.raiseVersion = true
-        let version = try await self.ask(request, options, file, line).version
-        return version == 0 ? nil : Int(clamping: version)
+        try await self.askIfSupported(RaiseVersionRequest(), options, file, line).map { Int(clamping: $0.version) }
     }
 
     /// Returns the node's description of itself.
@@ -153,14 +151,11 @@ extension DqliteConnection {
     public func databaseNames(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> [String] {
-        var request = ClusterRequest(format: 1)
-        request.listsDatabases = true
-        let response = try await self.ask(request, options, file, line)
-        guard response.listsDatabases else {
+        guard let response = try await self.askIfSupported(ListDatabasesRequest(), options, file, line) else {
             throw DqliteError(
                 .invalidQuery, message: "the node is too old to list its databases", file: file, line: line)
         }
-        return response.databases
+        return response.names
     }
 
     /// Deletes a database on all nodes. This requires the protobuf encoding and a connection to the leader.
@@ -172,9 +167,24 @@ extension DqliteConnection {
         _ = try await self.ask(DeleteDatabaseRequest(name: name), options, file, line)
     }
 
+    /// Sends a request in the form that the node knows. Returns `nil` if the node is too old for the operation.
+    func askIfSupported<Message: FormerClusterRequest>(
+        _ message: Message, _ options: DqliteCallOptions, _ file: String = #fileID, _ line: Int = #line
+    ) async throws(DqliteError) -> Message.Response? {
+        if !self.link.needsClusterRequest.load(ordering: .relaxed) {
+            do throws(DqliteError) {
+                return try await self.ask(message, options, file, line)
+            } catch {
+                guard error.server?.message == FailureResponse.unknownRequestMessage else { throw error }
+                self.link.needsClusterRequest.store(true, ordering: .relaxed)
+            }
+        }
+        return Message.response(in: try await self.ask(message.clusterRequest, options, file, line))
+    }
+
     /// Sends a request outside of the session. With the protobuf encoding, it therefore does not wait for the session's
     /// other requests.
-    func ask<Message: RequestWithResponse>(
+    func ask<Message: AnyRequestWithResponse>(
         _ message: Message, _ options: DqliteCallOptions, _ file: String = #fileID, _ line: Int = #line
     ) async throws(DqliteError) -> Message.Response {
         do throws(DqliteError) {

@@ -29,12 +29,10 @@ extension DqliteConnection {
             upload.content = try await Self.blocking { [offset] () throws(DqliteError) in try source.piece(at: offset) }
             offset += upload.content.count
             progress(offset, source.size)
-            var request = ClusterRequest()
-            request.uploads = [upload]
             let isLast = offset == source.size
             do throws(DqliteError) {
-                let response = try await self.ask(request, DqliteCallOptions(timeout: isLast ? timeout : .seconds(60)))
-                if response.acceptsUpload { continue }
+                let options = DqliteCallOptions(timeout: isLast ? timeout : .seconds(60))
+                if try await self.askIfSupported(UploadRequest(piece: upload), options) != nil { continue }
             } catch {
                 if error.code == .cancelled || error.code == .deadlineExceeded {
                     return try await self.cancel(upload, isComplete: isLast, because: error)
@@ -48,10 +46,9 @@ extension DqliteConnection {
 
     /// Asks the node to give up an import, and throws `error` unless it is too late for that.
     private func cancel(_ upload: Upload, isComplete: Bool, because error: DqliteError) async throws(DqliteError) {
-        var request = ClusterRequest()
-        request.uploads = [Upload(name: upload.name, fileID: upload.fileID, cancels: true)]
+        let request = UploadRequest(piece: Upload(name: upload.name, fileID: upload.fileID, cancels: true))
         // This task is canceled, so it could send nothing.
-        let result = await Task { [request] in try await self.ask(request, .init(timeout: .seconds(600))) }.result
+        let result = await Task { try await self.askIfSupported(request, .init(timeout: .seconds(600))) }.result
         guard case .failure(let failure) = result else { return }
         let server = (failure as? DqliteError)?.server
         let isKnown = server?.extendedResultCode == FailureCode.interrupted

@@ -36,6 +36,8 @@ public final class DqliteConnection: DqliteQueryable {
     private let namesDatabase: Bool
     let transactionSlot = TransactionSlot()
     private let isClosed = Atomic(false)
+    /// Whether the connection sends heartbeats for as long as it exists, because its SQL may have begun a transaction.
+    let hasOwnHeartbeats = Atomic(false)
 
     init(
         link: ConnectionLink, sessionID: UInt64, opened: DatabaseResponse, address: DqliteAddress, database: String,
@@ -52,6 +54,8 @@ public final class DqliteConnection: DqliteQueryable {
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger
     }
+
+    deinit { if self.hasOwnHeartbeats.load(ordering: .relaxed) { self.link.heartbeats.end() } }
 
     /// Connects to a node and opens a database.
     ///
@@ -144,7 +148,7 @@ public final class DqliteConnection: DqliteQueryable {
     func shared(with database: String) -> DqliteConnection? {
         guard self.sessionID == 0 else { return nil }
         if database.hasSameBytes(as: self.database) { return self }
-        guard self.opened.sharesConnections else { return nil }
+        guard self.opened.has(.sharedConnections) else { return nil }
         return DqliteConnection(
             link: self.link, sessionID: 0, opened: self.opened, address: self.address, database: database,
             configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger,
@@ -299,7 +303,10 @@ public final class DqliteConnection: DqliteQueryable {
                 try await self.run(operation, query, in: transaction, options.measured, file, line, body)
             }
         }
-        guard let transaction else { return try await body() }
+        guard let transaction else {
+            self.expectTransaction(in: query.sql)
+            return try await body()
+        }
         return try await transaction.run(query, body)
     }
 
@@ -384,7 +391,9 @@ public final class DqliteConnection: DqliteQueryable {
         return Requester(
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
             inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
-            database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.servesLocalReads)
+            mayBeInTransaction: self.hasOwnHeartbeats.load(ordering: .relaxed),
+            database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.has(.localReads),
+            knowsResolve: self.opened.has(.resolve))
     }
 
     var isOpen: Bool { !self.isClosed.load(ordering: .acquiring) && self.link.isActive }

@@ -4,6 +4,15 @@ import DqliteWire
 import NIOCore
 import Synchronization
 
+/// A request that was sent, and whose response has no content that matters.
+protocol PendingRequest: Sendable {
+    var id: UInt64 { get }
+    var link: ConnectionLink { get }
+    var completion: Completion<ReceivedResponse> { get }
+    /// Waits for the response. Call this once.
+    func end() async throws(DqliteError)
+}
+
 /// Encodes the requests of a session, sends them, and waits for the responses.
 struct Requester: Sendable {
     let link: ConnectionLink
@@ -14,10 +23,14 @@ struct Requester: Sendable {
     var inTransaction = false
     /// Whether the client sends heartbeats during transactions.
     var sendsHeartbeats = false
+    /// Whether SQL may have begun a transaction, for which the client sends heartbeats too.
+    var mayBeInTransaction = false
     /// The database of statements without a session, or an empty string for the one that session 0 has opened.
     var database = ""
     /// Whether the node knows the fields for local reads.
     var servesLocalReads = false
+    /// Whether the node knows the requests that resolve writes.
+    var knowsResolve = false
 
     /// Sends a request that has a single response.
     ///
@@ -28,7 +41,7 @@ struct Requester: Sendable {
     ///   - sql: The SQL, if it may contain several statements.
     ///   - ignoringCancellation: Whether to keep waiting if the task is canceled.
     ///   - onLate: Called with a response that arrives after the task has stopped waiting.
-    func call<Message: RequestWithResponse>(
+    func call<Message: AnyRequestWithResponse>(
         _ message: Message, revision: UInt8? = nil, options: DqliteCallOptions = .defaults,
         deadline: NIODeadline? = nil, sql: String? = nil, ignoringCancellation: Bool = false,
         onLate: (@Sendable (Message.Response) -> Void)? = nil
@@ -42,11 +55,13 @@ struct Requester: Sendable {
     }
 
     /// A request that was sent, and whose response has not been read.
-    struct Pending<Message: RequestWithResponse>: Sendable {
+    struct Pending<Message: AnyRequestWithResponse>: PendingRequest {
         let id: UInt64
         let link: ConnectionLink
         let completion: Completion<ReceivedResponse>
         let responseRevision: UInt8?
+
+        func end() async throws(DqliteError) { _ = try await self.value(ignoringCancellation: false) }
 
         /// Waits for the response. Call this once.
         func value(ignoringCancellation: Bool) async throws(DqliteError) -> Message.Response {
@@ -65,7 +80,7 @@ struct Requester: Sendable {
     }
 
     /// Sends a request that has a single response, without waiting for the response.
-    func send<Message: RequestWithResponse>(
+    func send<Message: AnyRequestWithResponse>(
         _ message: Message, revision: UInt8 = 0, options: DqliteCallOptions, deadline: NIODeadline? = nil,
         sql: String? = nil, onLate: (@Sendable (Message.Response) -> Void)? = nil
     ) throws(DqliteError) -> Pending<Message> {
@@ -84,7 +99,7 @@ struct Requester: Sendable {
     }
 
     /// Sends a request without waiting for the response.
-    func post<Message: RequestWithResponse>(_ message: Message) {
+    func post<Message: AnyRequestWithResponse>(_ message: Message) {
         _ = try? self.send(message, revision: message.lowestRevision, options: .defaults)
     }
 
@@ -93,27 +108,27 @@ struct Requester: Sendable {
     ///
     /// Sending the request again is safe, because the node does not run a request in an unknown revision. The
     /// connection remembers the revision, so later requests of the same kind are sent only once.
-    private func negotiating<Message: RequestWithResponse, Result>(
+    private func negotiating<Message: AnyRequestWithResponse, Result>(
         _ message: Message, _ revision: UInt8?, _ body: (UInt8) async throws(DqliteError) -> Result
     ) async throws(DqliteError) -> Result {
         try await self.check(message)
         let lowest = revision ?? message.lowestRevision
-        let newest = revision ?? message.newestRevision
+        let newest = revision ?? message.fullRevision
         guard newest > lowest, self.link.encoding == .dqlite else { return try await body(lowest) }
-        var next = max(lowest, min(newest, self.link.newestRevision(of: Message.kind)))
+        var next = max(lowest, min(newest, self.link.newestRevision(of: Message.anyKind)))
         while true {
             do throws(DqliteError) {
                 return try await body(next)
             } catch {
                 guard next > lowest, error.server?.message == FailureResponse.unknownRevision else { throw error }
                 next -= 1
-                self.link.limitRevision(of: Message.kind, to: next)
+                self.link.limitRevision(of: Message.anyKind, to: next)
             }
         }
     }
 
     /// Throws an error if the node would read wrong values for the parameters.
-    private func check(_ message: some RequestMessage) async throws(DqliteError) {
+    private func check(_ message: some AnyRequestMessage) async throws(DqliteError) {
         // Only a request with more than 255 parameters needs a later revision.
         guard message.lowestRevision > 0, try await !self.nodeReadsRevisions() else { return }
         throw DqliteError(
@@ -134,7 +149,7 @@ struct Requester: Sendable {
     }
 
     /// Sends a request that returns rows, and waits for the first part of the result.
-    func rows<Message: RequestWithResponse>(
+    func rows<Message: AnyRequestWithResponse>(
         _ message: Message, options: DqliteCallOptions, deadline: NIODeadline? = nil, origin: RowOrigin
     ) async throws(DqliteError) -> DqliteRowSequence where Message.Response == RowsResponse {
         try await self.check(message)
@@ -178,7 +193,7 @@ struct Requester: Sendable {
         }
     }
 
-    private func makeStream<Message: RequestWithResponse>(
+    private func makeStream<Message: AnyRequestWithResponse>(
         _ message: Message, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
     ) throws(DqliteError) -> (OutgoingRequest, ResponseStream) {
         var request = try self.makeRequest(
@@ -195,13 +210,13 @@ struct Requester: Sendable {
     }
 
     /// - Parameter timeout: The time limit in the envelope.
-    private func makeRequest<Message: RequestWithResponse>(
+    private func makeRequest<Message: AnyRequestWithResponse>(
         _ message: Message, revision: UInt8, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
     ) throws(DqliteError) -> OutgoingRequest {
         // A request that closes its session does not wait for the earlier ones.
-        let closes = Message.kind == .closeSession
+        let closes = Message.anyKind == .closeSession
         var request = OutgoingRequest(
-            id: self.link.makeRequestID(), bytes: ByteBuffer(), responseKind: Message.Response.kind,
+            id: self.link.makeRequestID(), bytes: ByteBuffer(), responseKind: Message.Response.anyKind,
             canBeInterrupted: Message.canBeInterrupted, mayWrite: Message.mayWrite,
             deadline: deadline ?? self.timeLimit(options).map { self.link.now + TimeAmount(clamping: $0) },
             limitsAllParts: timeout != nil,
@@ -213,7 +228,7 @@ struct Requester: Sendable {
     }
 
     /// Returns the frame of a request. For a node in the same process, returns its body and its envelope instead.
-    private func encode<Message: RequestWithResponse>(
+    private func encode<Message: AnyRequestWithResponse>(
         _ message: Message, id: UInt64, revision: UInt8, timeout: Duration?, options: DqliteCallOptions
     ) throws(DqliteError) -> (ByteBuffer, RequestHeader?) {
         let consistency = options.readConsistency
@@ -232,17 +247,20 @@ struct Requester: Sendable {
         case .protobuf:
             var request = Request(
                 requestID: id, sessionID: self.sessionID, timeoutMilliseconds: timeout.map(Self.milliseconds) ?? 0,
-                window: Message.Response.kind == .rows ? UInt64(self.configuration.resultWindow) : 0,
-                inTransaction: self.inTransaction, body: message.body)
+                window: Message.Response.anyKind == .rows ? UInt64(self.configuration.resultWindow) : 0,
+                inTransaction: self.inTransaction)
+            request.anyBody = message.anyBody
             if Message.needsDatabase { request.database = self.database }
             request.wantsDeclaredTypes = options.includesDeclaredTypes
             options.write?.mark(&request)
-            request.sendsHeartbeats = self.sendsHeartbeats && (self.inTransaction || options.beginsTransaction)
+            request.sendsHeartbeats =
+                self.sendsHeartbeats && (self.inTransaction || self.mayBeInTransaction || options.beginsTransaction)
             let consistency = consistency ?? self.configuration.readConsistency
             if self.servesLocalReads, Message.needsDatabase {
                 request.minimumCommitIndex = max(options.minimumIndex, consistency?.tokenIndex ?? 0)
                 request.wantsCommitIndex = self.link.floor != nil
-                (request.holdsSnapshot, request.awaitsChange) = (options.holdsSnapshot, options.awaitsChange)
+                request.holdsSnapshot = options.holdsSnapshot
+                request.awaitsChange = options.awaitsChange && Message.anyKind != .awaitChange
             }
             switch consistency?.base {
             case nil: break
@@ -257,13 +275,14 @@ struct Requester: Sendable {
                     maximumLag < .milliseconds(1) ? 0 : Self.milliseconds(maximumLag)
             }
             if self.link.isLocal {
-                header = RequestHeader(request, kind: Message.kind)
+                header = RequestHeader(request, anyKind: Message.anyKind)
                 buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: message.protobufEncodedSize) { memory in
                     var writer = ProtobufWriter(memory)
                     message.encodeProtobuf(into: &writer)
                     return writer.count
                 }
             } else {
+                if self.knowsResolve { request.useResolveRequest(forRows: Message.Response.anyKind == .rows) }
                 buffer.writeEnvelope(request)
             }
         }
@@ -299,7 +318,7 @@ extension ReceivedResponse {
     ///
     /// - Parameter revision: The message's revision in the dqlite encoding, or `nil` to use the revision in the frame's
     ///   header.
-    func message<Response: ResponseMessage>(
+    func message<Response: AnyResponseMessage>(
         as _: Response.Type = Response.self, revision: UInt8? = nil
     ) throws(WireError) -> Response {
         if let decoded = self.decoded {

@@ -12,7 +12,7 @@ final class Observer<Value> {
 
     private let observation: DqliteObservation<Value>
     private var session: DqliteConnection?
-    private var change: Requester.Pending<ExecSQLRequest>?
+    private var change: (any PendingRequest)?
     /// The digest of the last result, or `nil` before the first one.
     private var digest: Int?
     /// The earliest time for the next run. A query thus takes at most half of the time.
@@ -96,8 +96,7 @@ final class Observer<Value> {
 
     private func awaitChange() async throws {
         guard let change = self.change.take() else { return }
-        _ = try await self.interruptible { () throws(DqliteError) in try await change.value(ignoringCancellation: false)
-        }
+        try await self.interruptible { () throws(DqliteError) in try await change.end() }
         let rest = self.nextRun - self.client.now
         // A timer would delay a short query by more than its duration.
         if rest > .milliseconds(1) { await self.client.board.eventLoop.wait(for: Duration(rest)) }
@@ -127,7 +126,11 @@ final class Observer<Value> {
         }
         let value = try result.get()
         options.awaitsChange = true
-        self.change = try session.requester.send(ExecSQLRequest(sql: ""), options: options)
+        if session.opened.has(.awaitChange) {
+            self.change = try session.requester.send(AwaitChangeRequest(), options: options)
+        } else {
+            self.change = try session.requester.send(ExecSQLRequest(sql: ""), options: options)
+        }
         let now = self.client.now
         self.nextRun = now + (isNew ? .zero : min(now - start, .seconds(1)))
         return (value, summary)

@@ -33,11 +33,11 @@ extension StatementRunner {
     private static func receipt(of write: WriteID, _ response: Execution.Response?) -> Receipt {
         var receipt = Receipt(session: write.session, sequence: write.sequence)
         switch response {
-        case .result(let result): receipt.response = .result(result)
+        case .result(let result): receipt.anyResponse = .result(result)
         case .failure(let error):
             // RAISE(FAIL) can produce a message of any length.
             let message = String(decoding: error.message.utf8.prefix(4096), as: UTF8.self)
-            receipt.response = .failure(FailureResponse(code: error.code, message: message, outcome: .committed))
+            receipt.anyResponse = .failure(FailureResponse(code: error.code, message: message, outcome: .committed))
         // The rows of a write are held, unless it has no columns.
         case .rows: receipt.rows = [[]]
         case .heldRows(let held): if held.size <= Self.maximumReceiptSize { receipt.rows = held.parts }
@@ -50,7 +50,7 @@ extension StatementRunner {
     func resolve(_ write: WriteID, after floor: LogIndex) throws(EngineError) -> Execution.Response {
         let receipt = try self.database.resolve(write, after: floor)
         let wantsRows = self.running.kind == .query || self.running.kind == .querySQL
-        switch receipt.response {
+        switch receipt.anyResponse {
         case .result(let result) where !wantsRows: return .result(result)
         case .failure(let failure): throw EngineError(code: failure.code, message: failure.message, outcome: .committed)
         case nil where wantsRows && !receipt.rows.isEmpty:

@@ -32,25 +32,26 @@ extension EngineError {
     }
     static var noDatabase: EngineError { .rejected(FailureCode.notFound, "no database opened") }
     static var databaseIsOpen: EngineError { .busy("a database for this connection is already open") }
-    static var unknownRequest: EngineError { .malformed("unrecognized request type") }
+    static var unknownRequest: EngineError { .malformed(FailureResponse.unknownRequestMessage) }
     /// The code and the message are the same as in dqlite, because clients use them to recognize the error.
-    static func unknownRevision(of request: RequestKind) -> EngineError {
+    static func unknownRevision(of request: AnyRequestKind) -> EngineError {
         let code = request.message.highestRevision == 0 ? FailureCode.malformedRequest : FailureCode.error
         return .rejected(code, FailureResponse.unknownRevision)
     }
     static var isShuttingDown: EngineError { .rejected(FailureCode.abort, "the node is shutting down") }
 
     /// The error as a response to a client.
-    package var response: Response.Body {
+    package var response: Response.AnyBody {
         var failure = FailureResponse(code: self.code, message: self.message, outcome: self.outcome)
         failure.awaitedWriteLock = self.awaitedWriteLock
+        failure.unknownRequest = self == .unknownRequest
         return .failure(failure)
     }
 }
 
-extension Result where Success == Response.Body, Failure == EngineError {
+extension Result where Success == Response.AnyBody, Failure == EngineError {
     /// The response to a client.
-    var response: Response.Body {
+    var response: Response.AnyBody {
         switch self {
         case .success(let response): response
         case .failure(let error): error.response

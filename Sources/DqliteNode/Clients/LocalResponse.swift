@@ -6,16 +6,25 @@ import NIOPosix
 /// The response to a request that needs no database, in either encoding.
 enum LocalResponse {
     /// Respond immediately.
-    case now(Response.Body)
+    case now(Response.AnyBody)
     /// Call the closure once to start the request. It calls back with the response, on any thread.
-    case later((@escaping @Sendable (Response.Body) -> Void) -> Void)
+    case later((@escaping @Sendable (Response.AnyBody) -> Void) -> Void)
     /// Send a copy of this database.
     case dump(String)
+
+    /// Changes the response, whenever it is ready.
+    func map(_ change: @escaping @Sendable (Response.AnyBody) -> Response.AnyBody) -> LocalResponse {
+        switch self {
+        case .now(let response): .now(change(response))
+        case .later(let begin): .later { respond in begin { respond(change($0)) } }
+        case .dump: self
+        }
+    }
 }
 
 extension NodeState {
     /// Returns the response to a request that needs no database.
-    func response(to request: Request.Body) -> LocalResponse {
+    func response(to request: Request.AnyBody) -> LocalResponse {
         switch request {
         case .leader:
             let leader = self.knownLeader
@@ -33,18 +42,12 @@ extension NodeState {
             guard cluster.format <= ServersResponse.highestRevision else {
                 return .now(EngineError.malformed("unrecognized cluster format \(cluster.format)").response)
             }
-            if !cluster.uploads.isEmpty { return self.upload(cluster.uploads) }
-            if cluster.reportsCopy { return self.report(for: cluster) }
-            if cluster.reportsStatus { return self.reportStatus() }
-            if cluster.listsDatabases { return self.listDatabases() }
-            guard cluster.raiseVersion else { return .now(.servers(self.servers)) }
-            return .later { respond in
-                self.administration.raiseVersion { result in
-                    var servers = self.servers
-                    servers.version = UInt64(self.cluster.view.configuration.version.rawValue)
-                    respond(result.map { .servers(servers) }.response)
-                }
-            }
+            return .now(.servers(self.servers))
+        case .status: return self.reportStatus()
+        case .verify(let verify): return self.verify(verify)
+        case .listDatabases: return self.listDatabases()
+        case .raiseVersion: return self.raiseVersion()
+        case .upload(let upload): return self.upload(upload.piece)
         case .describe(let describe):
             guard describe.format == 0 else {
                 return .now(EngineError.rejected(FailureCode.unsupportedFormat, "bad format version").response)
@@ -68,7 +71,8 @@ extension NodeState {
                 storage.delete(database: delete.name) { respond($0.map { .empty(EmptyResponse()) }.response) }
             }
         // The connection itself handles these requests, or passes them to the engine.
-        case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .cancel, .grant, .closeSession, .batch:
+        case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .cancel, .grant, .closeSession, .batch,
+            .resolve, .resolveRows, .awaitChange:
             return .now(EngineError.unknownRequest.response)
         }
     }
@@ -84,7 +88,7 @@ extension NodeState {
         return view.leaderServer
     }
 
-    private var servers: ServersResponse {
+    var servers: ServersResponse {
         ServersResponse(
             servers: self.cluster.view.configuration.servers.map { server in
                 Server(serverID: server.id.rawValue, address: self.address(of: server), role: server.role.serverRole)
@@ -97,25 +101,27 @@ extension NodeState {
         server.id.rawValue == self.id ? self.address : server.address
     }
 
-    private func report(for request: ClusterRequest) -> LocalResponse {
+    private func verify(_ request: VerifyRequest) -> LocalResponse {
         .later { respond in
             self.administration.reportCopy(request) { result in
-                var servers = self.servers
-                servers.copies = (try? result.get()).map { [$0] } ?? []
-                respond(result.map { _ in .servers(servers) }.response)
+                respond(result.map { .verify(VerifyResponse(copy: $0, servers: self.servers.servers)) }.response)
             }
         }
     }
 
-    private func upload(_ pieces: [Upload]) -> LocalResponse {
-        guard pieces.count == 1 else { return .now(EngineError.malformed("a request may have one upload").response) }
+    private func raiseVersion() -> LocalResponse {
+        .later { respond in
+            self.administration.raiseVersion { result in
+                let version = UInt64(self.cluster.view.configuration.version.rawValue)
+                respond(result.map { .raiseVersion(RaiseVersionResponse(version: version)) }.response)
+            }
+        }
+    }
+
+    private func upload(_ piece: Upload) -> LocalResponse {
         guard self.isLeader else { return .now(EngineError.notLeader.response) }
         return .later { respond in
-            self.administration.upload(pieces[0]) { result in
-                var servers = ServersResponse()
-                servers.acceptsUpload = true
-                respond(result.map { .servers(servers) }.response)
-            }
+            self.administration.upload(piece) { respond($0.map { .empty(EmptyResponse()) }.response) }
         }
     }
 
@@ -125,9 +131,7 @@ extension NodeState {
                 guard let report = await self.administration.reportStatus() else {
                     return respond(EngineError.busy("the node is stopping").response)
                 }
-                var servers = self.servers
-                servers.reports = [report]
-                respond(.servers(servers))
+                respond(.status(StatusResponse(report: report)))
             }
         }
     }
@@ -137,11 +141,9 @@ extension NodeState {
             self.cluster.confirmFreshness(within: .zero) { result in
                 // This may be a thread of Raft, which must not wait for an engine that is opening a file.
                 NIOThreadPool.singleton.submit { _ in
-                    var servers = self.servers
                     do throws(EngineError) {
                         try result.get()
-                        (servers.listsDatabases, servers.databases) = (true, try self.storage.databaseNames())
-                        respond(.servers(servers))
+                        respond(.listDatabases(ListDatabasesResponse(names: try self.storage.databaseNames())))
                     } catch {
                         respond(error.response)
                     }

@@ -13,7 +13,7 @@ final class NodeState: Sendable {
 
         var change: @Sendable (ClusterChange, @escaping Completion<Void>) -> Void
         var raiseVersion: @Sendable (@escaping Completion<Void>) -> Void = { $0(.failure(.notLeader)) }
-        var reportCopy: @Sendable (ClusterRequest, @escaping Completion<CopyReport>) -> Void = {
+        var reportCopy: @Sendable (VerifyRequest, @escaping Completion<CopyReport>) -> Void = {
             $1(.failure(.unknownRequest))
         }
         var reportStatus: @Sendable () async -> NodeReport? = { nil }

@@ -32,6 +32,8 @@ final class ResultSink: SessionSink, PausedResult {
     private struct State {
         var framing = ResponseFraming.dqlite(revision: 0)
         var window = ResultWindow(granted: 0)
+        /// Whether to send an EmptyResponse instead of a ResultResponse.
+        var omitsResult = false
         /// The part that is being written. It begins with headroom for its header.
         var part: ByteBuffer?
         /// Whether the result waits until the client has read more.
@@ -49,7 +51,7 @@ final class ResultSink: SessionSink, PausedResult {
     private let allocator: ByteBufferAllocator
     private let maximumSize: Int
     private let eventLoop: any EventLoop
-    private let amend: @Sendable (Response.Body) -> Response.Body
+    private let amend: @Sendable (Response.AnyBody) -> Response.AnyBody
     private let send: @Sendable (Output) -> Void
     private let state = Mutex(State())
 
@@ -59,7 +61,7 @@ final class ResultSink: SessionSink, PausedResult {
     ///   - send: Called on the event loop to send the responses.
     init(
         session: ClientSession, budget: ResultBudget, maximumSize: Int, channel: any Channel,
-        amend: @escaping @Sendable (Response.Body) -> Response.Body = { $0 },
+        amend: @escaping @Sendable (Response.AnyBody) -> Response.AnyBody = { $0 },
         send: @escaping @Sendable (Output) -> Void
     ) {
         self.session = session
@@ -74,10 +76,10 @@ final class ResultSink: SessionSink, PausedResult {
     // MARK: On the event loop
 
     /// Prepares for the next request.
-    func begin(_ framing: ResponseFraming, window: UInt64 = .max) {
+    func begin(_ framing: ResponseFraming, window: UInt64 = .max, omitsResult: Bool = false) {
         self.state.withLock { state in
             state = State()
-            state.framing = framing
+            (state.framing, state.omitsResult) = (framing, omitsResult)
             state.window = ResultWindow(granted: window)
         }
     }
@@ -115,7 +117,10 @@ final class ResultSink: SessionSink, PausedResult {
 
     // MARK: Whole responses
 
-    func result(_ response: ResultResponse) { self.end(with: .result(response)) }
+    func result(_ response: ResultResponse) {
+        self.end(with: self.state.withLock { $0.omitsResult } ? .empty(EmptyResponse()) : .result(response))
+    }
+
     func statement(_ response: StatementResponse) { self.end(with: .statement(response)) }
     func empty() { self.end(with: .empty(EmptyResponse())) }
 
@@ -134,7 +139,7 @@ final class ResultSink: SessionSink, PausedResult {
         self.end(with: self.amend(error.response))
     }
 
-    private func end(with response: Response.Body) {
+    private func end(with response: Response.AnyBody) {
         let framing = self.state.withLock { $0.framing }
         var bytes = self.allocator.buffer(capacity: 64)
         let isFailure = !framing.write(response, to: &bytes)

@@ -47,8 +47,9 @@ final class ControlClient: Sendable {
     /// connection if the task is canceled.
     ///
     /// - Throws: ``ControlClientError``, or the error of the connection.
-    func call<Request: RequestWithResponse>(_ request: Request, timeout: TimeAmount) async throws -> Request.Response {
-        var revision = request.newestRevision
+    func call<Request: AnyRequestWithResponse>(_ request: Request, timeout: TimeAmount) async throws -> Request.Response
+    {
+        var revision = request.fullRevision
         while true {
             do {
                 return try await self.call(request, revision: revision, timeout: timeout)
@@ -60,7 +61,7 @@ final class ControlClient: Sendable {
         }
     }
 
-    private func call<Request: RequestWithResponse>(
+    private func call<Request: AnyRequestWithResponse>(
         _ request: Request, revision: UInt8, timeout: TimeAmount
     ) async throws -> Request.Response {
         var frame = self.channel.allocator.buffer(capacity: 128)
@@ -75,12 +76,12 @@ final class ControlClient: Sendable {
         } onCancel: {
             self.close()
         }
-        let kind = ResponseKind(code: response.header.code)
+        let kind = AnyResponseKind(code: response.header.code)
         if kind == .failure {
             let failure: FailureResponse = try response.body.dqliteMessage()
             throw ControlClientError.failure(code: failure.code, message: failure.message)
         }
-        guard kind == Request.Response.kind else { throw ControlClientError.unexpected }
+        guard kind == Request.Response.anyKind else { throw ControlClientError.unexpected }
         return try response.body.dqliteMessage(revision: request.responseRevision ?? response.header.revision)
     }
 }

@@ -25,7 +25,7 @@ package struct ClusterVerification: Sendable {
         self.client = CopyClient(dial: dial, eventLoops: MultiThreadedEventLoopGroup.singleton)
         let answers = await self.client.ask(seeds)
         let known = answers.values.compactMap { try? $0.get() }.filter { !$0.servers.isEmpty }
-        guard let newest = known.max(by: { $0.copies.first?.index ?? 0 < $1.copies.first?.index ?? 0 }) else {
+        guard let newest = known.max(by: { $0.copy.index < $1.copy.index }) else {
             let reasons = seeds.map { seed in
                 if case .failure(let error) = answers[seed] { "\(seed): \(error)" } else { "\(seed) has no cluster" }
             }
@@ -34,13 +34,13 @@ package struct ClusterVerification: Sendable {
         // Prefer an address that is known to work, as with port forwarding.
         var servers = newest.servers.filter { $0.role != .spare }
         for (seed, answer) in answers {
-            guard let copy = try? answer.get().copies.first, copy.clusterNumber == newest.copies.first?.clusterNumber,
+            guard let copy = try? answer.get().copy, copy.clusterNumber == newest.copy.clusterNumber,
                 let position = servers.firstIndex(where: { $0.serverID == copy.serverID })
             else { continue }
             servers[position].address = seed
         }
         let voters = servers.filter { $0.role == .voter }.map(\.serverID)
-        let cluster = newest.copies.first?.clusterNumber
+        let cluster = newest.copy.clusterNumber
         _ = await self.reports(of: &servers, in: cluster, readsPages: true)
 
         // A busy node remembers its digests only for a moment, and another one may lag.
@@ -65,19 +65,19 @@ package struct ClusterVerification: Sendable {
 
     /// Asks the servers for reports. Records the problems of those that give none or are damaged, and removes them.
     private mutating func reports(
-        of servers: inout [Server], in cluster: UInt64?, at index: UInt64 = 0, readsPages: Bool = false
+        of servers: inout [Server], in cluster: UInt64, at index: UInt64 = 0, readsPages: Bool = false
     ) async -> [CopyReport] {
         let answers = await self.client.ask(servers.map(\.address), at: index, readsPages: readsPages)
         var reports: [CopyReport] = []
         servers.removeAll { server in
             let problems: [String]
-            switch answers[server.address]?.map(\.copies.first) {
+            switch answers[server.address]?.map(\.copy) {
             case .failure(let error): problems = ["does not respond: \(error)"]
-            case .success(let copy?) where copy.serverID == server.serverID && copy.clusterNumber == cluster:
+            case .success(let copy) where copy.serverID == server.serverID && copy.clusterNumber == cluster:
                 problems = copy.databases.map(\.damage).filter { !$0.isEmpty }.sorted().map { "reports that \($0)" }
                 if problems.isEmpty { reports.append(copy) }
-            case .success(.some): problems = ["has no data of this cluster"]
-            case .success(nil), nil: problems = ["runs a program that cannot verify its files; upgrade it"]
+            case .success(CopyReport()), nil: problems = ["runs a program that cannot verify its files; upgrade it"]
+            case .success: problems = ["has no data of this cluster"]
             }
             for problem in problems { self.report(server, problem) }
             return !problems.isEmpty

@@ -15,32 +15,26 @@ struct CopyClient: Sendable {
     ///   - readsPages: Whether the nodes first verify all their files, which may take up to 6 hours.
     func ask(
         _ addresses: [String], at index: UInt64 = 0, readsPages: Bool = false
-    ) async -> [String: Result<ServersResponse, any Error>] {
-        var request = ClusterRequest(format: 1)
-        (request.reportsCopy, request.copyIndex, request.readsPages) = (true, index, readsPages)
+    ) async -> [String: Result<VerifyResponse, any Error>] {
+        let request = VerifyRequest(index: index, readsPages: readsPages)
         return await self.ask(addresses, request, timeout: readsPages ? .hours(6) : .seconds(5))
     }
 
     /// Returns the reports of the nodes at these addresses that respond.
     func askForReports(_ addresses: [String]) async -> [NodeReport] {
-        var request = ClusterRequest(format: 1)
-        request.reportsStatus = true
-        return await self.ask(addresses, request, timeout: .seconds(2)).values.compactMap {
-            try? $0.get().reports.first
-        }
+        await self.ask(addresses, StatusRequest(), timeout: .seconds(2)).values.compactMap { try? $0.get().report }
     }
 
-    private func ask(
-        _ addresses: [String], _ request: ClusterRequest, timeout: TimeAmount
-    ) async -> [String: Result<ServersResponse, any Error>] {
+    private func ask<Message: FormerClusterRequest>(
+        _ addresses: [String], _ request: Message, timeout: TimeAmount
+    ) async -> [String: Result<Message.Response, any Error>] {
         // Swift 6.3.1 crashes in optimized builds if these tasks return tuples with their results.
-        let answers = Monitor<[String: Result<ServersResponse, any Error>]>([:])
+        let answers = Monitor<[String: Result<Message.Response, any Error>]>([:])
         await withDiscardingTaskGroup { group in
             for address in addresses {
                 group.addTask {
                     do {
-                        let body = try await self.send(.cluster(request), to: address, timeout: timeout)
-                        guard case .servers(let response) = body else { throw ControlClientError.unexpected }
+                        let response = try await self.ask(address, request, timeout: timeout)
                         answers.withLock { $0[address] = .success(response) }
                     } catch {
                         answers.withLock { $0[address] = .failure(error) }
@@ -51,9 +45,23 @@ struct CopyClient: Sendable {
         return answers.withLock { $0 }
     }
 
+    private func ask<Message: FormerClusterRequest>(
+        _ address: String, _ request: Message, timeout: TimeAmount
+    ) async throws -> Message.Response {
+        var response: Message.Response?
+        do {
+            response = try await self.send(request.anyBody, to: address, timeout: timeout)?.message as? Message.Response
+        } catch ControlClientError.failure(_, FailureResponse.unknownRequestMessage) {
+            let body = try await self.send(.cluster(request.clusterRequest), to: address, timeout: timeout)
+            if case .servers(let servers) = body { response = Message.response(in: servers) }
+        }
+        guard let response else { throw ControlClientError.unexpected }
+        return response
+    }
+
     /// Sends one request on a new connection, and returns the response unless it is a failure.
     @discardableResult
-    func send(_ request: Request.Body, to address: String, timeout: TimeAmount) async throws -> Response.Body? {
+    func send(_ request: Request.AnyBody, to address: String, timeout: TimeAmount) async throws -> Response.AnyBody? {
         let loop = self.eventLoops.next()
         let connection = try await self.dial(address, loop).flatMapThrowing { channel in
             try channel.pipeline.syncOperations.addHandler(ByteToMessageHandler(EnvelopeDecoder(maximumSize: 64 << 20)))
@@ -65,10 +73,10 @@ struct CopyClient: Sendable {
         defer { timeout.cancel() }
         return try await connection.executeThenClose { inbound, outbound in
             var bytes = ByteBuffer(integer: Preface.protobuf, endianness: .little)
-            bytes.writeEnvelope(Request(requestID: 1, body: request))
+            bytes.writeEnvelope(Request(requestID: 1, anyBody: request))
             try await outbound.write(bytes)
             for try await envelope in inbound {
-                let body = try envelope.protobufMessage(Response.self).body
+                let body = try envelope.protobufMessage(Response.self).anyBody
                 guard case .failure(let failure) = body else { return body }
                 throw ControlClientError.failure(code: failure.code, message: failure.message)
             }

@@ -37,7 +37,7 @@ extension DqliteNode {
         guard self.otherAddresses(founders).contains(identity.address) else { return }
         let client = self.configuration.copyClient
         guard let owner = try? await client.ask([identity.address]).values.first?.get(),
-            owner.copies.first?.serverID == identity.nodeID,
+            owner.copy.serverID == identity.nodeID,
             let own = owner.servers.first(where: { $0.address == self.configuration.ownAddress }),
             own.serverID != identity.nodeID
         else { return }

@@ -9,7 +9,7 @@ import Synchronization
 extension Member {
     /// Responds to a request for a report. `completion` is called on any thread.
     func reportCopy(
-        _ request: ClusterRequest, completion: @escaping @Sendable (Result<CopyReport, EngineError>) -> Void
+        _ request: VerifyRequest, completion: @escaping @Sendable (Result<CopyReport, EngineError>) -> Void
     ) {
         if request.readsPages, self.readsPages.exchange(true, ordering: .acquiring) {
             return completion(.failure(.busy("the node is already verifying its files; try again later")))
@@ -19,7 +19,7 @@ extension Member {
                 try? await self.scan(pause: .zero)
                 self.readsPages.store(false, ordering: .releasing)
             }
-            let (index, end) = (LogIndex(request.copyIndex), ContinuousClock.now + .seconds(2))
+            let (index, end) = (LogIndex(request.index), ContinuousClock.now + .seconds(2))
             while self.driver.applier.applied < index, ContinuousClock.now < end {
                 try? await Task.sleep(for: .milliseconds(5))
             }
@@ -85,12 +85,11 @@ extension Member {
         guard own.index != 0 else { return Round() }
         let addresses = others.map { self.transport.address(of: $0.id) ?? $0.address }
         let client = self.configuration.copyClient
-        let responses = await client.ask(addresses, at: own.index).compactMapValues { try? $0.get().copies }
+        let responses = await client.ask(addresses, at: own.index).compactMapValues { try? $0.get().copy }
         let reports =
-            zip(others, addresses).compactMap { server, address in
-                responses[address]?.first {
-                    $0.serverID == server.id.rawValue && $0.clusterNumber == own.clusterNumber && $0.index == own.index
-                }
+            zip(others, addresses).compactMap { server, address -> CopyReport? in
+                guard let copy = responses[address], copy.serverID == server.id.rawValue else { return nil }
+                return copy.clusterNumber == own.clusterNumber && copy.index == own.index ? copy : nil
             } + [own]
         let voters = configuration.voters.map(\.rawValue)
         let differences = CopyComparison(reports, at: own.index, voters: voters).differences
@@ -99,7 +98,7 @@ extension Member {
             && differences.allSatisfy { $0.majority?.contains(own.serverID) == true }
         return Round(
             differences: differences, isComplete: reports.count > others.count,
-            isAccepted: isShared || 2 * responses.values.count(where: \.isEmpty) >= voters.count)
+            isAccepted: isShared || 2 * responses.values.count { $0 == CopyReport() } >= voters.count)
     }
 
     private func handle(_ difference: CopyComparison.Difference, logs: Bool) {

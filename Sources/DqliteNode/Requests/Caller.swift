@@ -34,27 +34,29 @@ package struct Caller: Sendable {
     }
 
     /// Returns the response to a request that needs no session.
-    func response(to request: Request.Body) -> LocalResponse {
+    func response(to request: Request.AnyBody) -> LocalResponse {
         do { try self.authorize(request) } catch { return .now(error.response) }
-        switch self.node.response(to: request) {
-        case .now(let response): return .now(self.restricted(response))
-        case .later(let begin): return .later { respond in begin { respond(self.restricted($0)) } }
-        case .dump(let name): return .dump(name)
+        if case .cluster(let cluster) = request {
+            if let problem = cluster.contradiction { return .now(EngineError.malformed(problem).response) }
+            if let operation = cluster.operations.first {
+                return self.response(to: operation).map { [node] in $0.forClusterRequest(node.servers) }
+            }
         }
+        return self.node.response(to: request).map { self.restricted($0) }
     }
 
     /// Responds to a request that needs no session with a single message. May call `completion` before returning.
-    package func respond(to request: Request.Body, completion: @escaping @Sendable (Response.Body) -> Void) {
+    package func respond(to request: Request.AnyBody, completion: @escaping @Sendable (Response.AnyBody) -> Void) {
         switch self.response(to: request) {
         case .now(let response): completion(response)
         case .later(let begin): begin(completion)
         case .dump(let name):
-            self.node.dumpIntoMemory(database: name) { completion($0.map(Response.Body.files).response) }
+            self.node.dumpIntoMemory(database: name) { completion($0.map(Response.AnyBody.files).response) }
         }
     }
 
     /// Records a request in the metrics of the node.
-    package func finished(_ kind: RequestKind?, since start: NIODeadline, failed: Bool) {
+    package func finished(_ kind: AnyRequestKind?, since start: NIODeadline, failed: Bool) {
         self.node.metrics.requestFinished(kind, since: start, failed: failed)
     }
 }

@@ -42,8 +42,7 @@ package final class ClientSession: Sendable {
 
     /// Returns the response to the OpenRequest in the protobuf encoding.
     func opened() -> DatabaseResponse {
-        var response = DatabaseResponse()
-        (response.sharesConnections, response.servesLocalReads) = (true, true)
+        var response = DatabaseResponse(features: [.sharedConnections, .localReads, .resolve, .awaitChange])
         let configuration = self.caller.node.cluster.view.configuration
         guard configuration.version >= .receipts, let number = self.storage.beginWriteSession() else { return response }
         (response.exactlyOnceSession, response.clusterNumber) = (number, configuration.cluster?.number ?? 0)

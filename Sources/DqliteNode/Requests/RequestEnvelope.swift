@@ -9,20 +9,25 @@ package import NIOCore
 package struct RequestEnvelope: Sendable {
     package var header: RequestHeader
     package var body: ByteBuffer
+    /// Whether the request was an AwaitChangeRequest. The engine ends it with a result, but its response is empty.
+    package private(set) var omitsResult = false
 
-    package init(header: RequestHeader, body: ByteBuffer) { (self.header, self.body) = (header, body) }
+    package init(header: RequestHeader, body: ByteBuffer) {
+        (self.header, self.body) = (header, body)
+        // A request that cannot be decoded stays as it is, and fails when it runs.
+        guard header.kind == nil, header.anyKind?.message.needsDatabase == true, let request = try? self.decodedBody(),
+            self.header.becomeStatement(for: request)
+        else { return }
+        (self.body, self.omitsResult) = (ByteBuffer(), header.anyKind == .awaitChange)
+    }
 
     init(_ envelope: ByteBuffer) throws(WireError) {
-        self.header = try envelope.withReadableMemory { bytes throws(WireError) in
+        let header = try envelope.withReadableMemory { bytes throws(WireError) in
             var reader = ProtobufReader(bytes, message: Request.messageName)
             return try RequestHeader(protobuf: &reader)
         }
-        if self.header.isBodySplit {
-            self.body = try Self.mergedBody(of: envelope)
-            return
-        }
-        let body = self.header.body
-        self.body = envelope.getSlice(at: envelope.readerIndex + body.lowerBound, length: body.count)!
+        let last = envelope.getSlice(at: envelope.readerIndex + header.body.lowerBound, length: header.body.count)!
+        self.init(header: header, body: header.isBodySplit ? try Self.mergedBody(of: envelope) : last)
     }
 
     /// Concatenates the parts of a body, which merges them. A body of another kind discards the earlier parts.
@@ -31,7 +36,7 @@ package struct RequestEnvelope: Sendable {
             var reader = ProtobufReader(bytes, message: Request.messageName)
             var (body, last) = (ByteBuffer(), UInt32(0))
             while let key = try reader.nextKey() {
-                guard RequestKind(protobufKey: key) != nil else {
+                guard AnyRequestKind(protobufKey: key) != nil else {
                     try reader.skip(key)
                     continue
                 }
@@ -46,7 +51,7 @@ package struct RequestEnvelope: Sendable {
     var requestID: UInt64 { self.header.requestID }
     var sessionID: UInt64 { self.header.sessionID }
     /// The kind of the body, or `nil` if this node does not know it.
-    var kind: RequestKind? { self.header.kind }
+    var kind: AnyRequestKind? { self.header.anyKind }
 
     /// Whether the request is likely to need the write lock. Queries rarely do, unless they are marked as writes.
     var isWrite: Bool {
@@ -71,9 +76,11 @@ package struct RequestEnvelope: Sendable {
         if self.header.holdsSnapshot || self.header.awaitsChange,
             self.sessionID == 0 || self.header.readConsistency != .stale || self.header.exactlyOnceSession != 0
                 || self.kind != (self.header.awaitsChange ? .execSQL : .querySQL)
+                || self.header.holdsSnapshot == self.header.awaitsChange
         {
             return
-                "holds_snapshot is for QuerySQL, awaits_change is for ExecSQL, and both need a session and a stale read"
+                "holds_snapshot is for QuerySQL, and awaits_change for ExecSQL; they and AwaitChange need a session "
+                + "and a stale read"
         }
         let (session, sequence) = (self.header.exactlyOnceSession, self.header.exactlyOnceSequence)
         if session != 0 || sequence != 0 || self.header.resolveAfter != 0,
@@ -89,12 +96,12 @@ package struct RequestEnvelope: Sendable {
     }
 
     /// Decodes the body.
-    package func decodedBody() throws(EngineError) -> Request.Body {
+    package func decodedBody() throws(EngineError) -> Request.AnyBody {
         guard let message = self.kind?.message else { throw .unknownRequest }
         do throws(WireError) {
             return try self.body.withReadableMemory { bytes throws(WireError) in
                 var reader = ProtobufReader(bytes, message: message.messageName)
-                return try message.init(protobuf: &reader).body
+                return try message.init(protobuf: &reader).anyBody
             }
         } catch {
             throw .malformed("\(error)")

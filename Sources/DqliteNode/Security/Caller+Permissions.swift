@@ -3,34 +3,10 @@ import DqliteProtocol
 import Logging
 import NIOCore
 
-extension Request.Body {
-    /// The right that the sender needs, and for which database. Each new request needs a decision here.
-    fileprivate var need: (right: Right, database: String?) {
-        switch self {
-        case .leader, .client, .heartbeat, .interrupt, .cancel, .grant, .closeSession: return (.connect, nil)
-        // The node rejects these for everyone.
-        case .connect, .batch: return (.connect, nil)
-        // Statements take another path, because only the engine knows whether one writes.
-        case .prepare, .exec, .query, .finalize, .execSQL, .querySQL: return (.administer, nil)
-        case .describe: return (.observe, nil)
-        case .cluster(var rest):
-            // Every other field is for administrators, including those that are added later.
-            (rest.format, rest.listsDatabases, rest.reportsStatus) = (0, false, false)
-            let upload = rest.uploads.popLast()
-            guard rest == ClusterRequest() else { return (.administer, nil) }
-            return upload.map { (.write, $0.name) } ?? (.observe, nil)
-        case .open(let open): return (.read, open.name)
-        case .dump(let dump): return (.read, dump.name)
-        case .deleteDatabase(let delete): return (.write, delete.name)
-        case .add, .assign, .remove, .transfer, .weight: return (.administer, nil)
-        }
-    }
-}
-
 /// Decides what a client may do, in both encodings (rule 49). Each request is checked against the current list.
 extension Caller {
     /// Throws unless the caller may send a request that is not a statement.
-    func authorize(_ request: Request.Body) throws(EngineError) {
+    func authorize(_ request: Request.AnyBody) throws(EngineError) {
         let (needed, database) = request.need
         guard self.right(for: database) >= needed else { throw self.denial(needed, for: database) }
     }
@@ -50,13 +26,17 @@ extension Caller {
     }
 
     /// Removes the databases that the caller may not read from a response.
-    func restricted(_ response: Response.Body) -> Response.Body {
-        guard self.client != nil, case .servers(var servers) = response else { return response }
-        servers.databases.removeAll { self.right(forFile: $0) < .read }
-        for position in servers.reports.indices {
-            servers.reports[position].databases.removeAll { self.right(forFile: $0.name) < .read }
+    func restricted(_ response: Response.AnyBody) -> Response.AnyBody {
+        guard self.client != nil else { return response }
+        switch response {
+        case .listDatabases(var list):
+            list.names.removeAll { self.right(forFile: $0) < .read }
+            return .listDatabases(list)
+        case .status(var status):
+            status.report.databases.removeAll { self.right(forFile: $0.name) < .read }
+            return .status(status)
+        default: return response
         }
-        return .servers(servers)
     }
 
     /// - Parameter database: A name as the client has written it, which can be a URI.

@@ -1,15 +1,4 @@
-/// The right of a client. Each right includes the earlier ones.
-enum Right: Comparable, Sendable {
-    /// Find the leader, and manage the client's own connection. Every client of the authority may do this.
-    case connect
-    /// See the members and their state. Every client in the list may do this.
-    case observe
-    case read
-    /// Change a database, create it, and delete it.
-    case write
-    /// Write every database, and change the cluster.
-    case administer
-}
+import DqliteProtocol
 
 /// A list that grants rights to clients. Its lines have the form `CLIENT RIGHT [DATABASE…]`.
 struct Permissions: Equatable, Sendable {

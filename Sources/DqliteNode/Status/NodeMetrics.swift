@@ -33,7 +33,7 @@ final class NodeMetrics: Sendable {
         private let nanoseconds = Atomic<Double>(0)
         let buckets = (0...Requests.bounds.count).map { _ in Tally() }
 
-        fileprivate init(_ kind: RequestKind) {
+        fileprivate init(_ kind: AnyRequestKind) {
             let dimensions = [("kind", "\(kind)")]
             self.count = Counter(label: "dqlite_node_requests", dimensions: dimensions)
             self.failures = Tally(Counter(label: "dqlite_node_requests_failed", dimensions: dimensions))
@@ -57,7 +57,7 @@ final class NodeMetrics: Sendable {
     let rejected = Tally(Counter(label: "dqlite_node_connections_refused"))
     let openCount = Atomic<Int>(0)
     private let open = Meter(label: "dqlite_node_connections_open")
-    let requests = Dictionary(uniqueKeysWithValues: RequestKind.allCases.map { ($0, Requests($0)) })
+    let requests = Dictionary(uniqueKeysWithValues: AnyRequestKind.allCases.map { ($0, Requests($0)) })
 
     private let keepsDurations: Bool
     /// Whether anything can read the figures of requests. If not, the shortest reads save the time for them.
@@ -77,7 +77,7 @@ final class NodeMetrics: Sendable {
     }
 
     /// - Parameter kind: The kind of the request, or `nil` if the node does not know it.
-    func requestFinished(_ kind: RequestKind?, since start: NIODeadline, failed: Bool) {
+    func requestFinished(_ kind: AnyRequestKind?, since start: NIODeadline, failed: Bool) {
         guard self.countsRequests, let requests = kind.flatMap({ self.requests[$0] }) else { return }
         let nanoseconds = (NIODeadline.now() - start).nanoseconds
         requests.count.increment()

@@ -2,6 +2,7 @@ import DqliteFraming
 import DqliteProtocol
 import DqliteWire
 import NIOCore
+import Testing
 
 @testable import DqliteClient
 
@@ -13,7 +14,8 @@ func frame(_ body: Response.Body, to requestID: UInt64 = 2, in encoding: WireEnc
         return buffer
     }
     let hasTail = (body.message as? StatementResponse).map { $0.tailOffset > 0 } ?? false
-    try buffer.writeDqliteResponse(body.message, revision: body.message is ServersResponse || hasTail ? 1 : 0)
+    let message = try #require(Response(body: body).anyBody).message
+    try buffer.writeDqliteResponse(message, revision: message is ServersResponse || hasTail ? 1 : 0)
     return buffer
 }
 

@@ -58,7 +58,7 @@ struct DqliteHandlerTests {
 
     @Test func rejectsInvalidMembershipChanges() throws {
         let test = try self.connected()
-        for request: any RequestMessage in [
+        for request: any AnyRequestMessage in [
             AddRequest(serverID: 1, address: "a:1"), AssignRequest(serverID: 7), RemoveRequest(serverID: 7),
         ] {
             let failure: FailureResponse = try test.call(request)
@@ -83,7 +83,7 @@ struct DqliteHandlerTests {
         #expect(try test.call(LeaderRequest()) == ServerResponse())
         #expect(try test.call(ClusterRequest(format: 1)) == ServersResponse())
         #expect(try test.call(DescribeRequest()) == MetadataResponse(failureDomain: 3))
-        let requests: [any RequestMessage] = [
+        let requests: [any AnyRequestMessage] = [
             OpenRequest(name: "test"), PrepareRequest(), ExecRequest(), QueryRequest(), ExecSQLRequest(),
             QuerySQLRequest(), AddRequest(serverID: 3), AssignRequest(), RemoveRequest(), TransferRequest(),
         ]
@@ -149,7 +149,7 @@ struct DqliteHandlerTests {
 
     @Test func statementsNeedOpenDatabase() throws {
         let test = try self.connected()
-        let requests: [any RequestMessage] = [
+        let requests: [any AnyRequestMessage] = [
             PrepareRequest(), ExecRequest(), QueryRequest(), ExecSQLRequest(), QuerySQLRequest(), FinalizeRequest(),
         ]
         for request in requests {

@@ -16,7 +16,9 @@ struct ProtobufHandlerTests {
     private static var database: Response.Body {
         var response = DatabaseResponse()
         (response.heartbeatIntervalMilliseconds, response.sharesConnections) = (500, true)
-        response.servesLocalReads = true
+        (response.servesLocalReads, response.features) = (
+            true, [.sharedConnections, .localReads, .resolve, .awaitChange]
+        )
         return .database(response)
     }
 
@@ -226,8 +228,8 @@ struct ProtobufHandlerTests {
             #expect(envelope.header.minimumCommitIndex == 7)
             #expect(envelope.header.exactlyOnceSession == 8)
             #expect(envelope.header.exactlyOnceSequence == 9)
-            #expect(try envelope.decodedBody() == body)
-            #expect(envelope.kind == type(of: body.message).kind)
+            #expect(try envelope.decodedBody() == request.anyBody)
+            #expect(envelope.header.kind == type(of: body.message).kind)
         }
     }
 

@@ -23,13 +23,14 @@
         }
 
         /// Returns requests of a kind, each with the least sender that may send it, as `docs/security.md` says.
-        private static func samples(of kind: RequestKind) -> [(any RequestMessage, Sender)] {
+        private static func samples(of kind: AnyRequestKind) -> [(any AnyRequestMessage, Sender)] {
             func cluster(_ field: WritableKeyPath<ClusterRequest, Bool>) -> ClusterRequest {
                 var request = ClusterRequest(format: 1)
                 request[keyPath: field] = true
                 return request
             }
             let (select, insert) = ("SELECT a FROM t", "INSERT INTO t VALUES (1) RETURNING a")
+            let piece = Upload(name: "shop", fileID: 1, cancels: true)
             return switch kind {
             case .cancel: [(CancelRequest(requestID: 99), .unlisted)]
             case .grant: [(GrantRequest(requestID: 99, bytes: 1), .unlisted)]
@@ -59,8 +60,16 @@
                 [
                     (ClusterRequest(format: 1), .neighbor), (cluster(\.listsDatabases), .neighbor),
                     (cluster(\.reportsStatus), .neighbor), (cluster(\.raiseVersion), .administrator),
-                    (cluster(\.reportsCopy), .administrator),
+                    (cluster(\.reportsCopy), .administrator), (UploadRequest(piece: piece).clusterRequest, .writer),
                 ]
+            case .status: [(StatusRequest(), .neighbor)]
+            case .listDatabases: [(ListDatabasesRequest(), .neighbor)]
+            case .verify: [(VerifyRequest(), .administrator)]
+            case .raiseVersion: [(RaiseVersionRequest(), .administrator)]
+            case .upload: [(UploadRequest(piece: piece), .writer)]
+            case .resolve: [(ResolveRequest(session: 1, sequence: 1), .writer)]
+            case .resolveRows: [(ResolveRowsRequest(write: ResolveRequest(session: 1, sequence: 1)), .writer)]
+            case .awaitChange: [(AwaitChangeRequest(), .reader)]
             case .add: [(AddRequest(serverID: 1, address: "127.0.0.1:1"), .administrator)]
             case .assign: [(AssignRequest(serverID: 9, role: .standby), .administrator)]
             case .remove: [(RemoveRequest(serverID: 9), .administrator)]
@@ -73,11 +82,11 @@
 
         /// Sends a request after those that it depends on. Returns `nil` if the encoding lacks it.
         private static func outcome(
-            of request: any RequestMessage, isProtobuf: Bool, on connection: TestConnection
+            of request: any AnyRequestMessage, isProtobuf: Bool, on connection: TestConnection
         ) async throws -> Outcome? {
-            let kind = type(of: request).kind
+            let kind = type(of: request).anyKind
             if !isProtobuf, kind.code == nil || (try? request.dqliteBytes()) == nil { return nil }
-            var requests: [any RequestMessage] = [request]
+            var requests: [any AnyRequestMessage] = [request]
             if kind.message.needsDatabase {
                 let prepared = ["SELECT a FROM t", "INSERT INTO t VALUES (1) RETURNING a"].map {
                     PrepareRequest(sql: $0)
@@ -91,9 +100,10 @@
             for (number, request) in requests.enumerated() {
                 var failure: FailureResponse?
                 if isProtobuf {
-                    try? await connection.send(Request(requestID: UInt64(number + 1), sessionID: 1, body: request.body))
-                    if [.cancel, .grant].contains(type(of: request).kind) { continue }
-                    guard let body = try await connection.envelope()?.response.body else { return .disconnected }
+                    try? await connection.send(
+                        Request(requestID: UInt64(number + 1), sessionID: 1, anyBody: request.anyBody))
+                    if [.cancel, .grant].contains(type(of: request).anyKind) { continue }
+                    guard let body = try await connection.envelope()?.response.anyBody else { return .disconnected }
                     if case .failure(let response) = body { failure = response }
                 } else {
                     try? await connection.send(request)
@@ -101,7 +111,7 @@
                     if frame.header.code == ResponseKind.failure.code { failure = try frame.message() }
                 }
                 if failure?.code == FailureCode.notAuthorized { return .denied }
-                if kind.message.needsDatabase || kind == .open || kind == .deleteDatabase {
+                if kind.message.needsDatabase && kind.code != nil || kind == .open || kind == .deleteDatabase {
                     #expect(failure == nil, "\(request)")
                 }
             }
@@ -120,7 +130,7 @@
                     }
                 try await node.connection(node.authority.issue("other-node", hosts: "a")) { owner in
                     try await owner.execute("CREATE TABLE t (a)")
-                    for kind in RequestKind.allCases.filter({ $0 != .deleteDatabase }) + [.deleteDatabase] {
+                    for kind in AnyRequestKind.allCases.filter({ $0 != .deleteDatabase }) + [.deleteDatabase] {
                         for (request, least) in Self.samples(of: kind) {
                             let expected: Outcome =
                                 sender < .unlisted ? .disconnected : sender < least ? .denied : .served

@@ -41,9 +41,11 @@ struct MessageFactory {
         var messages: [String: Google_Protobuf_DescriptorProto] = [:]
         var names: [String] = []
         for file in try Google_Protobuf_FileDescriptorSet(serializedBytes: data).file where file.package == "dqlite" {
-            for message in file.messageType {
-                messages[".dqlite.\(message.name)"] = message
-                names.append(message.name)
+            names += file.messageType.map(\.name)
+            var waiting = file.messageType.map { (".dqlite", $0) }
+            while let (outer, message) = waiting.popLast() {
+                messages["\(outer).\(message.name)"] = message
+                waiting += message.nestedType.map { ("\(outer).\(message.name)", $0) }
             }
         }
         self.messages = messages
@@ -127,7 +129,8 @@ struct MessageFactory {
                     + (field.type == .fixed64 ? Self.fixed64(constant) : Self.varint(constant))
             }
             let isMember = field.hasOneofIndex
-            if !content.isFull, !isMember, random.once(in: 5) { return nil }
+            // Swift always has a message that is not optional.
+            if !content.isFull, !isMember, field.type != .message, random.once(in: 5) { return nil }
             return self.single(field, native, content, turn: turn, keepsDefault: isMember, using: &random)
         }
         // Use more SQLite values than there are value types, so that each type occurs.
@@ -147,7 +150,7 @@ struct MessageFactory {
             }
         default:
             let packed = (0..<count).flatMap { _ in
-                Self.varint(Self.number(field.type, native, content, using: &random))
+                Self.encode(Self.number(field.type, native, content, using: &random), as: field.type).bytes
             }
             return Self.key(field, wireType: 2) + Self.varint(UInt64(packed.count)) + packed
         }
@@ -166,15 +169,22 @@ struct MessageFactory {
             let bytes = isText ? Self.text(content, using: &random) : Self.blob(content, using: &random)
             if bytes.isEmpty, !keepsDefault { return nil }
             return Self.key(field, wireType: 2) + Self.varint(UInt64(bytes.count)) + bytes
-        case .double, .fixed64:
-            let number = Self.number(field.type, native, content, using: &random)
-            if number == 0, !keepsDefault { return nil }
-            return Self.key(field, wireType: 1) + Self.fixed64(number)
         default:
             // The field `null` is always true if it is set.
             let number = field.name == "null" ? 1 : Self.number(field.type, native, content, using: &random)
             if number == 0, !keepsDefault { return nil }
-            return Self.key(field, wireType: 0) + Self.varint(number)
+            let (wireType, bytes) = Self.encode(number, as: field.type)
+            return Self.key(field, wireType: wireType) + bytes
+        }
+    }
+
+    private static func encode(
+        _ number: UInt64, as type: Google_Protobuf_FieldDescriptorProto.TypeEnum
+    ) -> (wireType: UInt64, bytes: [UInt8]) {
+        switch type {
+        case .double, .fixed64, .sfixed64: (1, self.fixed64(number))
+        case .float, .fixed32, .sfixed32: (5, Array(self.fixed64(number).prefix(4)))
+        default: (0, self.varint(number))
         }
     }
 
@@ -206,7 +216,9 @@ struct MessageFactory {
         case .double where content.isFull: return Double.random(in: -1000...1000, using: &random).bitPattern
         case .bool: return content.isFull ? 1 : value & 1
         case .enum: return content.isFull ? 1 + value % 2 : value % 5
-        case .uint32, .fixed32: value &= UInt64(UInt32.max)
+        case .float: return UInt64(Float(value % 4096).bitPattern)
+        case .uint32, .fixed32, .sfixed32, .sint32: value &= UInt64(UInt32.max)
+        case .int32: value = UInt64(bitPattern: Int64(Int32(truncatingIfNeeded: value)))
         default: break
         }
         switch native.form {

@@ -301,4 +301,40 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("Upload", Dqlite_Upload.self) {
         UnsafeMutableRawPointer(dqlite__upload__unpack(nil, $0, $1))
     },
+    OracleMessage("StatusRequest", Dqlite_StatusRequest.self) {
+        UnsafeMutableRawPointer(dqlite__status_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("VerifyRequest", Dqlite_VerifyRequest.self) {
+        UnsafeMutableRawPointer(dqlite__verify_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("ListDatabasesRequest", Dqlite_ListDatabasesRequest.self) {
+        UnsafeMutableRawPointer(dqlite__list_databases_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("RaiseVersionRequest", Dqlite_RaiseVersionRequest.self) {
+        UnsafeMutableRawPointer(dqlite__raise_version_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("UploadRequest", Dqlite_UploadRequest.self) {
+        UnsafeMutableRawPointer(dqlite__upload_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("ResolveRequest", Dqlite_ResolveRequest.self) {
+        UnsafeMutableRawPointer(dqlite__resolve_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("ResolveRowsRequest", Dqlite_ResolveRowsRequest.self) {
+        UnsafeMutableRawPointer(dqlite__resolve_rows_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("AwaitChangeRequest", Dqlite_AwaitChangeRequest.self) {
+        UnsafeMutableRawPointer(dqlite__await_change_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("StatusResponse", Dqlite_StatusResponse.self) {
+        UnsafeMutableRawPointer(dqlite__status_response__unpack(nil, $0, $1))
+    },
+    OracleMessage("VerifyResponse", Dqlite_VerifyResponse.self) {
+        UnsafeMutableRawPointer(dqlite__verify_response__unpack(nil, $0, $1))
+    },
+    OracleMessage("ListDatabasesResponse", Dqlite_ListDatabasesResponse.self) {
+        UnsafeMutableRawPointer(dqlite__list_databases_response__unpack(nil, $0, $1))
+    },
+    OracleMessage("RaiseVersionResponse", Dqlite_RaiseVersionResponse.self) {
+        UnsafeMutableRawPointer(dqlite__raise_version_response__unpack(nil, $0, $1))
+    },
 ]

@@ -362,6 +362,70 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._body = .deleteDatabase(newValue)}
   }
 
+  public var status: Dqlite_StatusRequest {
+    get {
+      if case .status(let v)? = _storage._body {return v}
+      return Dqlite_StatusRequest()
+    }
+    set {_uniqueStorage()._body = .status(newValue)}
+  }
+
+  public var verify: Dqlite_VerifyRequest {
+    get {
+      if case .verify(let v)? = _storage._body {return v}
+      return Dqlite_VerifyRequest()
+    }
+    set {_uniqueStorage()._body = .verify(newValue)}
+  }
+
+  public var listDatabases: Dqlite_ListDatabasesRequest {
+    get {
+      if case .listDatabases(let v)? = _storage._body {return v}
+      return Dqlite_ListDatabasesRequest()
+    }
+    set {_uniqueStorage()._body = .listDatabases(newValue)}
+  }
+
+  public var raiseVersion: Dqlite_RaiseVersionRequest {
+    get {
+      if case .raiseVersion(let v)? = _storage._body {return v}
+      return Dqlite_RaiseVersionRequest()
+    }
+    set {_uniqueStorage()._body = .raiseVersion(newValue)}
+  }
+
+  public var upload: Dqlite_UploadRequest {
+    get {
+      if case .upload(let v)? = _storage._body {return v}
+      return Dqlite_UploadRequest()
+    }
+    set {_uniqueStorage()._body = .upload(newValue)}
+  }
+
+  public var resolve: Dqlite_ResolveRequest {
+    get {
+      if case .resolve(let v)? = _storage._body {return v}
+      return Dqlite_ResolveRequest()
+    }
+    set {_uniqueStorage()._body = .resolve(newValue)}
+  }
+
+  public var resolveRows: Dqlite_ResolveRowsRequest {
+    get {
+      if case .resolveRows(let v)? = _storage._body {return v}
+      return Dqlite_ResolveRowsRequest()
+    }
+    set {_uniqueStorage()._body = .resolveRows(newValue)}
+  }
+
+  public var awaitChange: Dqlite_AwaitChangeRequest {
+    get {
+      if case .awaitChange(let v)? = _storage._body {return v}
+      return Dqlite_AwaitChangeRequest()
+    }
+    set {_uniqueStorage()._body = .awaitChange(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -390,6 +454,14 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     case describe(Dqlite_DescribeRequest)
     case weight(Dqlite_WeightRequest)
     case deleteDatabase(Dqlite_DeleteDatabaseRequest)
+    case status(Dqlite_StatusRequest)
+    case verify(Dqlite_VerifyRequest)
+    case listDatabases(Dqlite_ListDatabasesRequest)
+    case raiseVersion(Dqlite_RaiseVersionRequest)
+    case upload(Dqlite_UploadRequest)
+    case resolve(Dqlite_ResolveRequest)
+    case resolveRows(Dqlite_ResolveRowsRequest)
+    case awaitChange(Dqlite_AwaitChangeRequest)
 
   }
 
@@ -567,6 +639,38 @@ public nonisolated struct Dqlite_Response: Sendable {
     set {body = .metadata(newValue)}
   }
 
+  public var status: Dqlite_StatusResponse {
+    get {
+      if case .status(let v)? = body {return v}
+      return Dqlite_StatusResponse()
+    }
+    set {body = .status(newValue)}
+  }
+
+  public var verify: Dqlite_VerifyResponse {
+    get {
+      if case .verify(let v)? = body {return v}
+      return Dqlite_VerifyResponse()
+    }
+    set {body = .verify(newValue)}
+  }
+
+  public var listDatabases: Dqlite_ListDatabasesResponse {
+    get {
+      if case .listDatabases(let v)? = body {return v}
+      return Dqlite_ListDatabasesResponse()
+    }
+    set {body = .listDatabases(newValue)}
+  }
+
+  public var raiseVersion: Dqlite_RaiseVersionResponse {
+    get {
+      if case .raiseVersion(let v)? = body {return v}
+      return Dqlite_RaiseVersionResponse()
+    }
+    set {body = .raiseVersion(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -583,6 +687,10 @@ public nonisolated struct Dqlite_Response: Sendable {
     case empty(Dqlite_EmptyResponse)
     case files(Dqlite_FilesResponse)
     case metadata(Dqlite_MetadataResponse)
+    case status(Dqlite_StatusResponse)
+    case verify(Dqlite_VerifyResponse)
+    case listDatabases(Dqlite_ListDatabasesResponse)
+    case raiseVersion(Dqlite_RaiseVersionResponse)
 
   }
 
@@ -666,7 +774,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{4}|\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{4}t\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{c}U\u{4}\u{17}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -1073,6 +1181,110 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._body = .deleteDatabase(v)
           }
         }()
+        case 301: try {
+          var v: Dqlite_StatusRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .status(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .status(v)
+          }
+        }()
+        case 302: try {
+          var v: Dqlite_VerifyRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .verify(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .verify(v)
+          }
+        }()
+        case 303: try {
+          var v: Dqlite_ListDatabasesRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .listDatabases(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .listDatabases(v)
+          }
+        }()
+        case 304: try {
+          var v: Dqlite_RaiseVersionRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .raiseVersion(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .raiseVersion(v)
+          }
+        }()
+        case 305: try {
+          var v: Dqlite_UploadRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .upload(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .upload(v)
+          }
+        }()
+        case 306: try {
+          var v: Dqlite_ResolveRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .resolve(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .resolve(v)
+          }
+        }()
+        case 307: try {
+          var v: Dqlite_ResolveRowsRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .resolveRows(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .resolveRows(v)
+          }
+        }()
+        case 308: try {
+          var v: Dqlite_AwaitChangeRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .awaitChange(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .awaitChange(v)
+          }
+        }()
         case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
         case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
         case 1002: try { try decoder.decodeSingularBoolField(value: &_storage._wantsCommitIndex) }()
@@ -1231,9 +1443,45 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if _storage._exactlyOnceAcknowledged != 0 {
         try visitor.visitSingularUInt64Field(value: _storage._exactlyOnceAcknowledged, fieldNumber: 276)
       }
-      try { if case .deleteDatabase(let v)? = _storage._body {
+      switch _storage._body {
+      case .deleteDatabase?: try {
+        guard case .deleteDatabase(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 300)
-      } }()
+      }()
+      case .status?: try {
+        guard case .status(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 301)
+      }()
+      case .verify?: try {
+        guard case .verify(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 302)
+      }()
+      case .listDatabases?: try {
+        guard case .listDatabases(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 303)
+      }()
+      case .raiseVersion?: try {
+        guard case .raiseVersion(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 304)
+      }()
+      case .upload?: try {
+        guard case .upload(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 305)
+      }()
+      case .resolve?: try {
+        guard case .resolve(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 306)
+      }()
+      case .resolveRows?: try {
+        guard case .resolveRows(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 307)
+      }()
+      case .awaitChange?: try {
+        guard case .awaitChange(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 308)
+      }()
+      default: break
+      }
       if _storage._sendsHeartbeats != false {
         try visitor.visitSingularBoolField(value: _storage._sendsHeartbeats, fieldNumber: 1000)
       }
@@ -1407,7 +1655,7 @@ nonisolated extension Dqlite_BatchRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Response"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{c}T\u{4}\u{18}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{2}N\u{4}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{c}T\u{4}\u{18}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1588,6 +1836,58 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
           self.body = .metadata(v)
         }
       }()
+      case 300: try {
+        var v: Dqlite_StatusResponse?
+        var hadOneofValue = false
+        if let current = self.body {
+          hadOneofValue = true
+          if case .status(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.body = .status(v)
+        }
+      }()
+      case 301: try {
+        var v: Dqlite_VerifyResponse?
+        var hadOneofValue = false
+        if let current = self.body {
+          hadOneofValue = true
+          if case .verify(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.body = .verify(v)
+        }
+      }()
+      case 302: try {
+        var v: Dqlite_ListDatabasesResponse?
+        var hadOneofValue = false
+        if let current = self.body {
+          hadOneofValue = true
+          if case .listDatabases(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.body = .listDatabases(v)
+        }
+      }()
+      case 303: try {
+        var v: Dqlite_RaiseVersionResponse?
+        var hadOneofValue = false
+        if let current = self.body {
+          hadOneofValue = true
+          if case .raiseVersion(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.body = .raiseVersion(v)
+        }
+      }()
       default: break
       }
     }
@@ -1662,6 +1962,22 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
     case .metadata?: try {
       guard case .metadata(let v)? = self.body else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 30)
+    }()
+    case .status?: try {
+      guard case .status(let v)? = self.body else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 300)
+    }()
+    case .verify?: try {
+      guard case .verify(let v)? = self.body else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 301)
+    }()
+    case .listDatabases?: try {
+      guard case .listDatabases(let v)? = self.body else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 302)
+    }()
+    case .raiseVersion?: try {
+      guard case .raiseVersion(let v)? = self.body else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 303)
     }()
     case nil: break
     }

@@ -34,6 +34,14 @@ typedef struct Dqlite__RemoveRequest Dqlite__RemoveRequest;
 typedef struct Dqlite__DumpRequest Dqlite__DumpRequest;
 typedef struct Dqlite__DeleteDatabaseRequest Dqlite__DeleteDatabaseRequest;
 typedef struct Dqlite__ClusterRequest Dqlite__ClusterRequest;
+typedef struct Dqlite__StatusRequest Dqlite__StatusRequest;
+typedef struct Dqlite__VerifyRequest Dqlite__VerifyRequest;
+typedef struct Dqlite__ListDatabasesRequest Dqlite__ListDatabasesRequest;
+typedef struct Dqlite__RaiseVersionRequest Dqlite__RaiseVersionRequest;
+typedef struct Dqlite__UploadRequest Dqlite__UploadRequest;
+typedef struct Dqlite__ResolveRequest Dqlite__ResolveRequest;
+typedef struct Dqlite__ResolveRowsRequest Dqlite__ResolveRowsRequest;
+typedef struct Dqlite__AwaitChangeRequest Dqlite__AwaitChangeRequest;
 typedef struct Dqlite__Upload Dqlite__Upload;
 typedef struct Dqlite__TransferRequest Dqlite__TransferRequest;
 typedef struct Dqlite__DescribeRequest Dqlite__DescribeRequest;
@@ -44,6 +52,10 @@ typedef struct Dqlite__LegacyServerResponse Dqlite__LegacyServerResponse;
 typedef struct Dqlite__WelcomeResponse Dqlite__WelcomeResponse;
 typedef struct Dqlite__Server Dqlite__Server;
 typedef struct Dqlite__ServersResponse Dqlite__ServersResponse;
+typedef struct Dqlite__StatusResponse Dqlite__StatusResponse;
+typedef struct Dqlite__VerifyResponse Dqlite__VerifyResponse;
+typedef struct Dqlite__ListDatabasesResponse Dqlite__ListDatabasesResponse;
+typedef struct Dqlite__RaiseVersionResponse Dqlite__RaiseVersionResponse;
 typedef struct Dqlite__NodeReport Dqlite__NodeReport;
 typedef struct Dqlite__MemberReport Dqlite__MemberReport;
 typedef struct Dqlite__DatabaseReport Dqlite__DatabaseReport;
@@ -101,6 +113,32 @@ typedef enum _Dqlite__WriteOutcome {
   DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNKNOWN = 3
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__WRITE_OUTCOME)
 } Dqlite__WriteOutcome;
+/*
+ * Something that a node can do, and that a client cannot find out by trying it.
+ */
+typedef enum _Dqlite__Feature {
+  /*
+   * Never sent.
+   */
+  DQLITE__FEATURE__FEATURE_UNSPECIFIED = 0,
+  /*
+   * The node knows the field `database` of Request.
+   */
+  DQLITE__FEATURE__FEATURE_SHARED_CONNECTIONS = 1,
+  /*
+   * The node knows the fields `minimum_commit_index`, `wants_commit_index`, and `holds_snapshot` of Request.
+   */
+  DQLITE__FEATURE__FEATURE_LOCAL_READS = 2,
+  /*
+   * The node knows ResolveRequest and ResolveRowsRequest.
+   */
+  DQLITE__FEATURE__FEATURE_RESOLVE = 3,
+  /*
+   * The node knows AwaitChangeRequest.
+   */
+  DQLITE__FEATURE__FEATURE_AWAIT_CHANGE = 4
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FEATURE)
+} Dqlite__Feature;
 
 /* --- messages --- */
 
@@ -457,6 +495,8 @@ struct  Dqlite__DeleteDatabaseRequest
 
 /*
  * Asks for the servers of the cluster.
+ * The other fields than `format` select operations that now have their own requests. They are deprecated, and only for
+ * nodes that reject those as unknown. A request may select one operation, and needs the right of that operation.
  */
 struct  Dqlite__ClusterRequest
 {
@@ -467,33 +507,31 @@ struct  Dqlite__ClusterRequest
    */
   uint64_t format;
   /*
-   * Asks the leader to raise the version of the cluster first. The request fails if a member does not respond, or is
-   * older than the leader.
+   * Stands for RaiseVersionRequest.
    */
   protobuf_c_boolean raise_version;
   /*
-   * Asks the node for a CopyReport about its own databases. Any node responds.
+   * Stands for VerifyRequest.
    */
   protobuf_c_boolean reports_copy;
   /*
-   * The log index for the report, or zero for the newest one. The node waits up to 2 seconds for this index.
+   * With `reports_copy`: the `index` of VerifyRequest.
    */
   uint64_t copy_index;
   /*
-   * Whether the node reads and verifies all pages of its files before the report.
+   * With `reports_copy`: `reads_pages` of VerifyRequest.
    */
   protobuf_c_boolean reads_pages;
   /*
-   * Asks for the names of the databases. Any node responds, once it has applied all committed entries.
+   * Stands for ListDatabasesRequest.
    */
   protobuf_c_boolean lists_databases;
   /*
-   * Asks the node for a NodeReport about itself. Any node responds, even without a leader.
+   * Stands for StatusRequest.
    */
   protobuf_c_boolean reports_status;
   /*
-   * At most one piece of a SQLite file to import. Send the pieces to the leader, each after the response to the
-   * previous one. The response to the last piece arrives when the import is committed.
+   * One piece stands for UploadRequest.
    */
   size_t n_uploads;
   Dqlite__Upload **uploads;
@@ -501,6 +539,133 @@ struct  Dqlite__ClusterRequest
 #define DQLITE__CLUSTER_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_request__descriptor) \
     , 0, 0, 0, 0, 0, 0, 0, 0,NULL }
+
+
+/*
+ * Asks a node for its state. Any node responds, even without a leader.
+ */
+struct  Dqlite__StatusRequest
+{
+  ProtobufCMessage base;
+};
+#define DQLITE__STATUS_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__status_request__descriptor) \
+     }
+
+
+/*
+ * Asks a node for the digests of its own databases. Any node responds.
+ */
+struct  Dqlite__VerifyRequest
+{
+  ProtobufCMessage base;
+  /*
+   * The log index for the report, or zero for the newest one. The node waits up to 2 seconds for this index.
+   */
+  uint64_t index;
+  /*
+   * Whether the node reads and verifies all pages of its files before the report.
+   */
+  protobuf_c_boolean reads_pages;
+};
+#define DQLITE__VERIFY_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__verify_request__descriptor) \
+    , 0, 0 }
+
+
+/*
+ * Asks for the names of the databases. Any node responds, once it has applied all committed entries.
+ */
+struct  Dqlite__ListDatabasesRequest
+{
+  ProtobufCMessage base;
+};
+#define DQLITE__LIST_DATABASES_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__list_databases_request__descriptor) \
+     }
+
+
+/*
+ * Asks the leader to raise the version of the cluster. The request fails if a member does not respond, or is older than
+ * the leader.
+ */
+struct  Dqlite__RaiseVersionRequest
+{
+  ProtobufCMessage base;
+};
+#define DQLITE__RAISE_VERSION_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__raise_version_request__descriptor) \
+     }
+
+
+/*
+ * Sends a piece of a SQLite file to import. Send the pieces to the leader, each after the response to the previous one.
+ * The response to the last piece arrives when the import is committed.
+ */
+struct  Dqlite__UploadRequest
+{
+  ProtobufCMessage base;
+  /*
+   * The piece.
+   */
+  Dqlite__Upload *piece;
+};
+#define DQLITE__UPLOAD_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__upload_request__descriptor) \
+    , NULL }
+
+
+/*
+ * Asks the leader for the response to an exactly-once ExecRequest or ExecSQLRequest.
+ */
+struct  Dqlite__ResolveRequest
+{
+  ProtobufCMessage base;
+  /*
+   * The `exactly_once_session` of the write.
+   */
+  uint64_t session;
+  /*
+   * The `exactly_once_sequence` of the write.
+   */
+  uint64_t sequence;
+  /*
+   * An `applied_index` that the client had received before it sent the write, or zero if it had none.
+   */
+  uint64_t after;
+};
+#define DQLITE__RESOLVE_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__resolve_request__descriptor) \
+    , 0, 0, 0 }
+
+
+/*
+ * Asks the leader for the rows of an exactly-once QueryRequest or QuerySQLRequest.
+ */
+struct  Dqlite__ResolveRowsRequest
+{
+  ProtobufCMessage base;
+  /*
+   * The write.
+   */
+  Dqlite__ResolveRequest *write;
+};
+#define DQLITE__RESOLVE_ROWS_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__resolve_rows_request__descriptor) \
+    , NULL }
+
+
+/*
+ * Closes the session's snapshot, and responds when a commit may have changed what the queries have read from it. The
+ * request needs a session and READ_CONSISTENCY_STALE.
+ */
+struct  Dqlite__AwaitChangeRequest
+{
+  ProtobufCMessage base;
+};
+#define DQLITE__AWAIT_CHANGE_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__await_change_request__descriptor) \
+     }
 
 
 /*
@@ -620,10 +785,14 @@ struct  Dqlite__FailureResponse
    * Whether the request was waiting for the write lock, or behind other writes, when it timed out or was canceled.
    */
   protobuf_c_boolean awaited_write_lock;
+  /*
+   * Whether the node does not know the request. The code is 1005 then, as for a request that it cannot decode.
+   */
+  protobuf_c_boolean unknown_request;
 };
 #define DQLITE__FAILURE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__failure_response__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0 }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0 }
 
 
 /*
@@ -716,36 +885,106 @@ struct  Dqlite__ServersResponse
   size_t n_servers;
   Dqlite__Server **servers;
   /*
-   * The version of the cluster, if the request has set `raise_version`. Zero if the node is too old to raise it.
+   * Deprecated. For `raise_version`: the version of the cluster. Zero if the node is too old to raise it.
    */
   uint64_t version;
   /*
-   * One report if the request has set `reports_copy`. None if the node is too old for it.
+   * Deprecated. For `reports_copy`: one report, or none if the node is too old for it.
    */
   size_t n_copies;
   Dqlite__CopyReport **copies;
   /*
-   * Whether the request has set `lists_databases`, and the node is new enough for it.
+   * Deprecated. For `lists_databases`: whether the node is new enough for it.
    */
   protobuf_c_boolean lists_databases;
   /*
-   * The names of the databases in order, except for empty and deleted ones.
+   * Deprecated. For `lists_databases`: the names.
    */
   size_t n_databases;
   char **databases;
   /*
-   * One report if the request has set `reports_status`. None if the node is too old for it.
+   * Deprecated. For `reports_status`: one report, or none if the node is too old for it.
    */
   size_t n_reports;
   Dqlite__NodeReport **reports;
   /*
-   * Whether the request has an upload, and the node is new enough for it.
+   * Deprecated. For `uploads`: whether the node is new enough for it.
    */
   protobuf_c_boolean accepts_upload;
 };
 #define DQLITE__SERVERS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__servers_response__descriptor) \
     , 0,NULL, 0, 0,NULL, 0, 0,NULL, 0,NULL, 0 }
+
+
+/*
+ * The response to StatusRequest.
+ */
+struct  Dqlite__StatusResponse
+{
+  ProtobufCMessage base;
+  /*
+   * The state of the node. It lists only the databases that the client may read.
+   */
+  Dqlite__NodeReport *report;
+};
+#define DQLITE__STATUS_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__status_response__descriptor) \
+    , NULL }
+
+
+/*
+ * The response to VerifyRequest.
+ */
+struct  Dqlite__VerifyResponse
+{
+  ProtobufCMessage base;
+  /*
+   * The databases of the node.
+   */
+  Dqlite__CopyReport *copy;
+  /*
+   * The servers with whose copies to compare them.
+   */
+  size_t n_servers;
+  Dqlite__Server **servers;
+};
+#define DQLITE__VERIFY_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__verify_response__descriptor) \
+    , NULL, 0,NULL }
+
+
+/*
+ * The response to ListDatabasesRequest.
+ */
+struct  Dqlite__ListDatabasesResponse
+{
+  ProtobufCMessage base;
+  /*
+   * The names of the databases that the client may read, in order, except for empty and deleted ones.
+   */
+  size_t n_names;
+  char **names;
+};
+#define DQLITE__LIST_DATABASES_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__list_databases_response__descriptor) \
+    , 0,NULL }
+
+
+/*
+ * The response to RaiseVersionRequest.
+ */
+struct  Dqlite__RaiseVersionResponse
+{
+  ProtobufCMessage base;
+  /*
+   * The version of the cluster.
+   */
+  uint64_t version;
+};
+#define DQLITE__RAISE_VERSION_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__raise_version_response__descriptor) \
+    , 0 }
 
 
 /*
@@ -1008,18 +1247,22 @@ struct  Dqlite__DatabaseResponse
    */
   uint64_t heartbeat_interval_ms;
   /*
-   * Whether the node knows the field `database` of Request.
+   * Deprecated. Stands for FEATURE_SHARED_CONNECTIONS.
    */
   protobuf_c_boolean shares_connections;
   /*
-   * Whether the node knows the fields `minimum_commit_index`, `wants_commit_index`, `holds_snapshot`, and
-   * `awaits_change` of Request.
+   * Deprecated. Stands for FEATURE_LOCAL_READS, and says that the node knows `awaits_change` of Request.
    */
   protobuf_c_boolean serves_local_reads;
+  /*
+   * The features of the node.
+   */
+  size_t n_features;
+  Dqlite__Feature *features;
 };
 #define DQLITE__DATABASE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__database_response__descriptor) \
-    , 0, 0, 0, 0, 0, 0 }
+    , 0, 0, 0, 0, 0, 0, 0,NULL }
 
 
 /*
@@ -1526,6 +1769,158 @@ Dqlite__ClusterRequest *
 void   dqlite__cluster_request__free_unpacked
                      (Dqlite__ClusterRequest *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__StatusRequest methods */
+void   dqlite__status_request__init
+                     (Dqlite__StatusRequest         *message);
+size_t dqlite__status_request__get_packed_size
+                     (const Dqlite__StatusRequest   *message);
+size_t dqlite__status_request__pack
+                     (const Dqlite__StatusRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__status_request__pack_to_buffer
+                     (const Dqlite__StatusRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__StatusRequest *
+       dqlite__status_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__status_request__free_unpacked
+                     (Dqlite__StatusRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__VerifyRequest methods */
+void   dqlite__verify_request__init
+                     (Dqlite__VerifyRequest         *message);
+size_t dqlite__verify_request__get_packed_size
+                     (const Dqlite__VerifyRequest   *message);
+size_t dqlite__verify_request__pack
+                     (const Dqlite__VerifyRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__verify_request__pack_to_buffer
+                     (const Dqlite__VerifyRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__VerifyRequest *
+       dqlite__verify_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__verify_request__free_unpacked
+                     (Dqlite__VerifyRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ListDatabasesRequest methods */
+void   dqlite__list_databases_request__init
+                     (Dqlite__ListDatabasesRequest         *message);
+size_t dqlite__list_databases_request__get_packed_size
+                     (const Dqlite__ListDatabasesRequest   *message);
+size_t dqlite__list_databases_request__pack
+                     (const Dqlite__ListDatabasesRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__list_databases_request__pack_to_buffer
+                     (const Dqlite__ListDatabasesRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ListDatabasesRequest *
+       dqlite__list_databases_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__list_databases_request__free_unpacked
+                     (Dqlite__ListDatabasesRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__RaiseVersionRequest methods */
+void   dqlite__raise_version_request__init
+                     (Dqlite__RaiseVersionRequest         *message);
+size_t dqlite__raise_version_request__get_packed_size
+                     (const Dqlite__RaiseVersionRequest   *message);
+size_t dqlite__raise_version_request__pack
+                     (const Dqlite__RaiseVersionRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__raise_version_request__pack_to_buffer
+                     (const Dqlite__RaiseVersionRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__RaiseVersionRequest *
+       dqlite__raise_version_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__raise_version_request__free_unpacked
+                     (Dqlite__RaiseVersionRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__UploadRequest methods */
+void   dqlite__upload_request__init
+                     (Dqlite__UploadRequest         *message);
+size_t dqlite__upload_request__get_packed_size
+                     (const Dqlite__UploadRequest   *message);
+size_t dqlite__upload_request__pack
+                     (const Dqlite__UploadRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__upload_request__pack_to_buffer
+                     (const Dqlite__UploadRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__UploadRequest *
+       dqlite__upload_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__upload_request__free_unpacked
+                     (Dqlite__UploadRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ResolveRequest methods */
+void   dqlite__resolve_request__init
+                     (Dqlite__ResolveRequest         *message);
+size_t dqlite__resolve_request__get_packed_size
+                     (const Dqlite__ResolveRequest   *message);
+size_t dqlite__resolve_request__pack
+                     (const Dqlite__ResolveRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__resolve_request__pack_to_buffer
+                     (const Dqlite__ResolveRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ResolveRequest *
+       dqlite__resolve_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__resolve_request__free_unpacked
+                     (Dqlite__ResolveRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ResolveRowsRequest methods */
+void   dqlite__resolve_rows_request__init
+                     (Dqlite__ResolveRowsRequest         *message);
+size_t dqlite__resolve_rows_request__get_packed_size
+                     (const Dqlite__ResolveRowsRequest   *message);
+size_t dqlite__resolve_rows_request__pack
+                     (const Dqlite__ResolveRowsRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__resolve_rows_request__pack_to_buffer
+                     (const Dqlite__ResolveRowsRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ResolveRowsRequest *
+       dqlite__resolve_rows_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__resolve_rows_request__free_unpacked
+                     (Dqlite__ResolveRowsRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__AwaitChangeRequest methods */
+void   dqlite__await_change_request__init
+                     (Dqlite__AwaitChangeRequest         *message);
+size_t dqlite__await_change_request__get_packed_size
+                     (const Dqlite__AwaitChangeRequest   *message);
+size_t dqlite__await_change_request__pack
+                     (const Dqlite__AwaitChangeRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__await_change_request__pack_to_buffer
+                     (const Dqlite__AwaitChangeRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__AwaitChangeRequest *
+       dqlite__await_change_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__await_change_request__free_unpacked
+                     (Dqlite__AwaitChangeRequest *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__Upload methods */
 void   dqlite__upload__init
                      (Dqlite__Upload         *message);
@@ -1715,6 +2110,82 @@ Dqlite__ServersResponse *
                       const uint8_t       *data);
 void   dqlite__servers_response__free_unpacked
                      (Dqlite__ServersResponse *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__StatusResponse methods */
+void   dqlite__status_response__init
+                     (Dqlite__StatusResponse         *message);
+size_t dqlite__status_response__get_packed_size
+                     (const Dqlite__StatusResponse   *message);
+size_t dqlite__status_response__pack
+                     (const Dqlite__StatusResponse   *message,
+                      uint8_t             *out);
+size_t dqlite__status_response__pack_to_buffer
+                     (const Dqlite__StatusResponse   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__StatusResponse *
+       dqlite__status_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__status_response__free_unpacked
+                     (Dqlite__StatusResponse *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__VerifyResponse methods */
+void   dqlite__verify_response__init
+                     (Dqlite__VerifyResponse         *message);
+size_t dqlite__verify_response__get_packed_size
+                     (const Dqlite__VerifyResponse   *message);
+size_t dqlite__verify_response__pack
+                     (const Dqlite__VerifyResponse   *message,
+                      uint8_t             *out);
+size_t dqlite__verify_response__pack_to_buffer
+                     (const Dqlite__VerifyResponse   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__VerifyResponse *
+       dqlite__verify_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__verify_response__free_unpacked
+                     (Dqlite__VerifyResponse *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ListDatabasesResponse methods */
+void   dqlite__list_databases_response__init
+                     (Dqlite__ListDatabasesResponse         *message);
+size_t dqlite__list_databases_response__get_packed_size
+                     (const Dqlite__ListDatabasesResponse   *message);
+size_t dqlite__list_databases_response__pack
+                     (const Dqlite__ListDatabasesResponse   *message,
+                      uint8_t             *out);
+size_t dqlite__list_databases_response__pack_to_buffer
+                     (const Dqlite__ListDatabasesResponse   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ListDatabasesResponse *
+       dqlite__list_databases_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__list_databases_response__free_unpacked
+                     (Dqlite__ListDatabasesResponse *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__RaiseVersionResponse methods */
+void   dqlite__raise_version_response__init
+                     (Dqlite__RaiseVersionResponse         *message);
+size_t dqlite__raise_version_response__get_packed_size
+                     (const Dqlite__RaiseVersionResponse   *message);
+size_t dqlite__raise_version_response__pack
+                     (const Dqlite__RaiseVersionResponse   *message,
+                      uint8_t             *out);
+size_t dqlite__raise_version_response__pack_to_buffer
+                     (const Dqlite__RaiseVersionResponse   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__RaiseVersionResponse *
+       dqlite__raise_version_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__raise_version_response__free_unpacked
+                     (Dqlite__RaiseVersionResponse *message,
                       ProtobufCAllocator *allocator);
 /* Dqlite__NodeReport methods */
 void   dqlite__node_report__init
@@ -2019,6 +2490,30 @@ typedef void (*Dqlite__DeleteDatabaseRequest_Closure)
 typedef void (*Dqlite__ClusterRequest_Closure)
                  (const Dqlite__ClusterRequest *message,
                   void *closure_data);
+typedef void (*Dqlite__StatusRequest_Closure)
+                 (const Dqlite__StatusRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__VerifyRequest_Closure)
+                 (const Dqlite__VerifyRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__ListDatabasesRequest_Closure)
+                 (const Dqlite__ListDatabasesRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__RaiseVersionRequest_Closure)
+                 (const Dqlite__RaiseVersionRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__UploadRequest_Closure)
+                 (const Dqlite__UploadRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__ResolveRequest_Closure)
+                 (const Dqlite__ResolveRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__ResolveRowsRequest_Closure)
+                 (const Dqlite__ResolveRowsRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__AwaitChangeRequest_Closure)
+                 (const Dqlite__AwaitChangeRequest *message,
+                  void *closure_data);
 typedef void (*Dqlite__Upload_Closure)
                  (const Dqlite__Upload *message,
                   void *closure_data);
@@ -2048,6 +2543,18 @@ typedef void (*Dqlite__Server_Closure)
                   void *closure_data);
 typedef void (*Dqlite__ServersResponse_Closure)
                  (const Dqlite__ServersResponse *message,
+                  void *closure_data);
+typedef void (*Dqlite__StatusResponse_Closure)
+                 (const Dqlite__StatusResponse *message,
+                  void *closure_data);
+typedef void (*Dqlite__VerifyResponse_Closure)
+                 (const Dqlite__VerifyResponse *message,
+                  void *closure_data);
+typedef void (*Dqlite__ListDatabasesResponse_Closure)
+                 (const Dqlite__ListDatabasesResponse *message,
+                  void *closure_data);
+typedef void (*Dqlite__RaiseVersionResponse_Closure)
+                 (const Dqlite__RaiseVersionResponse *message,
                   void *closure_data);
 typedef void (*Dqlite__NodeReport_Closure)
                  (const Dqlite__NodeReport *message,
@@ -2096,6 +2603,7 @@ typedef void (*Dqlite__MetadataResponse_Closure)
 
 extern const ProtobufCEnumDescriptor    dqlite__server_role__descriptor;
 extern const ProtobufCEnumDescriptor    dqlite__write_outcome__descriptor;
+extern const ProtobufCEnumDescriptor    dqlite__feature__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__leader_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__client_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__heartbeat_request__descriptor;
@@ -2114,6 +2622,14 @@ extern const ProtobufCMessageDescriptor dqlite__remove_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__dump_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__delete_database_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__status_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__verify_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__list_databases_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__raise_version_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__upload_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__resolve_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__resolve_rows_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__await_change_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__upload__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__transfer_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__describe_request__descriptor;
@@ -2124,6 +2640,10 @@ extern const ProtobufCMessageDescriptor dqlite__legacy_server_response__descript
 extern const ProtobufCMessageDescriptor dqlite__welcome_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__server__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__servers_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__status_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__verify_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__list_databases_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__raise_version_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__node_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__member_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__database_report__descriptor;

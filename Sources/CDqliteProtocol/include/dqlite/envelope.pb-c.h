@@ -82,7 +82,15 @@ typedef enum {
   DQLITE__REQUEST__BODY_TRANSFER = 37,
   DQLITE__REQUEST__BODY_DESCRIBE = 38,
   DQLITE__REQUEST__BODY_WEIGHT = 39,
-  DQLITE__REQUEST__BODY_DELETE_DATABASE = 300
+  DQLITE__REQUEST__BODY_DELETE_DATABASE = 300,
+  DQLITE__REQUEST__BODY_STATUS = 301,
+  DQLITE__REQUEST__BODY_VERIFY = 302,
+  DQLITE__REQUEST__BODY_LIST_DATABASES = 303,
+  DQLITE__REQUEST__BODY_RAISE_VERSION = 304,
+  DQLITE__REQUEST__BODY_UPLOAD = 305,
+  DQLITE__REQUEST__BODY_RESOLVE = 306,
+  DQLITE__REQUEST__BODY_RESOLVE_ROWS = 307,
+  DQLITE__REQUEST__BODY_AWAIT_CHANGE = 308
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__REQUEST__BODY__CASE)
 } Dqlite__Request__BodyCase;
 
@@ -125,7 +133,7 @@ struct  Dqlite__Request
   /*
    * A `commit_index` from any node, or zero. The statement waits until this node has applied that entry, and fails with
    * "not leader" after a second. An index that no node has sent only makes it wait for all committed entries. This
-   * field requires `serves_local_reads`.
+   * field requires FEATURE_LOCAL_READS.
    */
   uint64_t minimum_commit_index;
   /*
@@ -146,8 +154,8 @@ struct  Dqlite__Request
    */
   char *database;
   /*
-   * If this is not zero, the node runs nothing, and returns the response of an earlier exactly-once write. The value
-   * is an `applied_index` that the client had received before it sent that write.
+   * Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this `after`
+   * and the exactly-once numbers of the envelope.
    */
   uint64_t resolve_after;
   /*
@@ -169,12 +177,11 @@ struct  Dqlite__Request
   protobuf_c_boolean wants_commit_index;
   /*
    * The query reads the session's snapshot, and opens one if the session has none. It needs a session,
-   * READ_CONSISTENCY_STALE, and `serves_local_reads`.
+   * READ_CONSISTENCY_STALE, and FEATURE_LOCAL_READS.
    */
   protobuf_c_boolean holds_snapshot;
   /*
-   * For ExecSQLRequest, under the same conditions: the node runs nothing, closes the session's snapshot, and responds
-   * when a commit may have changed what the queries have read from it.
+   * Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
    */
   protobuf_c_boolean awaits_change;
   Dqlite__Request__BodyCase body_case;
@@ -216,6 +223,14 @@ struct  Dqlite__Request
     Dqlite__DescribeRequest *describe;
     Dqlite__WeightRequest *weight;
     Dqlite__DeleteDatabaseRequest *delete_database;
+    Dqlite__StatusRequest *status;
+    Dqlite__VerifyRequest *verify;
+    Dqlite__ListDatabasesRequest *list_databases;
+    Dqlite__RaiseVersionRequest *raise_version;
+    Dqlite__UploadRequest *upload;
+    Dqlite__ResolveRequest *resolve;
+    Dqlite__ResolveRowsRequest *resolve_rows;
+    Dqlite__AwaitChangeRequest *await_change;
   };
 };
 #define DQLITE__REQUEST__INIT \
@@ -307,7 +322,11 @@ typedef enum {
   DQLITE__RESPONSE__BODY_ROWS = 27,
   DQLITE__RESPONSE__BODY_EMPTY = 28,
   DQLITE__RESPONSE__BODY_FILES = 29,
-  DQLITE__RESPONSE__BODY_METADATA = 30
+  DQLITE__RESPONSE__BODY_METADATA = 30,
+  DQLITE__RESPONSE__BODY_STATUS = 300,
+  DQLITE__RESPONSE__BODY_VERIFY = 301,
+  DQLITE__RESPONSE__BODY_LIST_DATABASES = 302,
+  DQLITE__RESPONSE__BODY_RAISE_VERSION = 303
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__RESPONSE__BODY__CASE)
 } Dqlite__Response__BodyCase;
 
@@ -359,6 +378,10 @@ struct  Dqlite__Response
     Dqlite__EmptyResponse *empty;
     Dqlite__FilesResponse *files;
     Dqlite__MetadataResponse *metadata;
+    Dqlite__StatusResponse *status;
+    Dqlite__VerifyResponse *verify;
+    Dqlite__ListDatabasesResponse *list_databases;
+    Dqlite__RaiseVersionResponse *raise_version;
   };
 };
 #define DQLITE__RESPONSE__INIT \

@@ -156,8 +156,10 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         guard revision <= kind.message.highestRevision else {
             return self.fail(.unknownRevision(of: kind), context: context)
         }
-        if kind.message.needsDatabase { return self.runStatement(kind, request.frame, context: context) }
-        let message: any RequestMessage
+        if kind.message.needsDatabase, let statement = RequestKind(rawValue: kind.rawValue) {
+            return self.runStatement(statement, request.frame, context: context)
+        }
+        let message: any AnyRequestMessage
         do throws(WireError) {
             message = try request.frame.body.withReadableMemory { bytes throws(WireError) in
                 var reader = WordReader(bytes, message: kind.message.messageName)
@@ -166,12 +168,12 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         } catch {
             return self.fail(.malformed("\(error)"), context: context)
         }
-        switch message.body {
+        switch message.anyBody {
         case .open(let open): self.open(open.name, context: context)
         case .leader where self.isLegacy: self.respondToLegacyLeader(context: context)
         case .connect(let connect): self.rejectMember(connect, context: context)
         default:
-            self.respondLocally(to: message.body, revision: message.responseRevision ?? revision, context: context)
+            self.respondLocally(to: message.anyBody, revision: message.responseRevision ?? revision, context: context)
         }
     }
 
@@ -236,7 +238,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     }
 
     /// - Parameter revision: The revision of the response that the client requested.
-    private func respondLocally(to request: Request.Body, revision: UInt8, context: ChannelHandlerContext) {
+    private func respondLocally(to request: Request.AnyBody, revision: UInt8, context: ChannelHandlerContext) {
         let connection = NIOLoopBound(self, eventLoop: context.eventLoop)
         switch self.caller(context).response(to: request) {
         case .now(let response): self.respond(response, revision: revision, context: context)
@@ -251,7 +253,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         }
     }
 
-    private func respondLater(_ response: Response.Body, revision: UInt8) {
+    private func respondLater(_ response: Response.AnyBody, revision: UInt8) {
         guard let context = self.context else { return }
         self.respond(response, revision: revision, context: context)
         self.proceed(context: context)
@@ -277,7 +279,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
 
     // MARK: Responding
 
-    private func respond(_ response: Response.Body, revision: UInt8 = 0, context: ChannelHandlerContext) {
+    private func respond(_ response: Response.AnyBody, revision: UInt8 = 0, context: ChannelHandlerContext) {
         var buffer = context.channel.allocator.buffer(capacity: 64)
         let isFailure = !buffer.writeDqliteResponse(response, revision: revision)
         self.finish(with: buffer, isFailure: isFailure, context: context)

@@ -16,11 +16,18 @@ public struct AddRequest: Hashable, Sendable {
     }
 }
 
-extension AddRequest: RequestWithResponse {
+extension AddRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "AddRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .add }
+    @inlinable package static var anyKind: AnyRequestKind { .add }
     @inlinable public var body: Request.Body { .add(self) }
+    @inlinable package var anyBody: Request.AnyBody { .add(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 // MARK: The dqlite encoding

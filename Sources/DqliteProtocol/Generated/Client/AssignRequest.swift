@@ -21,11 +21,18 @@ public struct AssignRequest: Hashable, Sendable {
     }
 }
 
-extension AssignRequest: RequestWithResponse {
+extension AssignRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "AssignRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .assign }
+    @inlinable package static var anyKind: AnyRequestKind { .assign }
     @inlinable public var body: Request.Body { .assign(self) }
+    @inlinable package var anyBody: Request.AnyBody { .assign(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 // MARK: The dqlite encoding

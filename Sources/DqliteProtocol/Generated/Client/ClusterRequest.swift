@@ -3,25 +3,26 @@
 public import DqliteWire
 
 /// Asks for the servers of the cluster.
+///
+/// The other fields than `format` select operations that now have their own requests. They are deprecated, and only for
+/// nodes that reject those as unknown. A request may select one operation, and needs the right of that operation.
 public struct ClusterRequest: Hashable, Sendable {
     /// Revision of the response in the dqlite encoding: 0 returns IDs and addresses, and 1 also returns roles. In the
     /// protobuf encoding, the response always contains the roles.
     public var format: UInt64
-    /// Asks the leader to raise the version of the cluster first. The request fails if a member does not respond, or is
-    /// older than the leader.
+    /// Stands for RaiseVersionRequest.
     public var raiseVersion: Bool = false
-    /// Asks the node for a CopyReport about its own databases. Any node responds.
+    /// Stands for VerifyRequest.
     public var reportsCopy: Bool = false
-    /// The log index for the report, or zero for the newest one. The node waits up to 2 seconds for this index.
+    /// With `reports_copy`: the `index` of VerifyRequest.
     public var copyIndex: UInt64 = 0
-    /// Whether the node reads and verifies all pages of its files before the report.
+    /// With `reports_copy`: `reads_pages` of VerifyRequest.
     public var readsPages: Bool = false
-    /// Asks for the names of the databases. Any node responds, once it has applied all committed entries.
+    /// Stands for ListDatabasesRequest.
     public var listsDatabases: Bool = false
-    /// Asks the node for a NodeReport about itself. Any node responds, even without a leader.
+    /// Stands for StatusRequest.
     public var reportsStatus: Bool = false
-    /// At most one piece of a SQLite file to import. Send the pieces to the leader, each after the response to the
-    /// previous one. The response to the last piece arrives when the import is committed.
+    /// One piece stands for UploadRequest.
     public var uploads: [Upload] = []
 
     @inlinable
@@ -30,12 +31,18 @@ public struct ClusterRequest: Hashable, Sendable {
     }
 }
 
-extension ClusterRequest: RequestWithResponse {
+extension ClusterRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "ClusterRequest" }
     public typealias Response = ServersResponse
     @inlinable public static var kind: RequestKind { .cluster }
+    @inlinable package static var anyKind: AnyRequestKind { .cluster }
     @inlinable public var body: Request.Body { .cluster(self) }
+    @inlinable package var anyBody: Request.AnyBody { .cluster(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
     @inlinable public var responseRevision: UInt8? { UInt8(clamping: self.format) }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 // MARK: The dqlite encoding

@@ -17,10 +17,17 @@ public struct ConnectRequest: Hashable, Sendable {
     }
 }
 
-extension ConnectRequest: RequestMessage {
+extension ConnectRequest: RequestMessage, AnyRequestMessage {
     @inlinable public static var messageName: StaticString { "ConnectRequest" }
     @inlinable public static var kind: RequestKind { .connect }
+    @inlinable package static var anyKind: AnyRequestKind { .connect }
     @inlinable public var body: Request.Body { .connect(self) }
+    @inlinable package var anyBody: Request.AnyBody { .connect(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 // MARK: The dqlite encoding

@@ -13,11 +13,12 @@ public struct DatabaseResponse: Hashable, Sendable {
     public var clusterNumber: UInt64 = 0
     /// Longest time between two heartbeats in milliseconds. Zero if the node ignores heartbeats.
     public var heartbeatIntervalMilliseconds: UInt64 = 0
-    /// Whether the node knows the field `database` of Request.
+    /// Deprecated. Stands for FEATURE_SHARED_CONNECTIONS.
     public var sharesConnections: Bool = false
-    /// Whether the node knows the fields `minimum_commit_index`, `wants_commit_index`, `holds_snapshot`, and
-    /// `awaits_change` of Request.
+    /// Deprecated. Stands for FEATURE_LOCAL_READS, and says that the node knows `awaits_change` of Request.
     public var servesLocalReads: Bool = false
+    /// The features of the node.
+    public var features: [Feature] = []
 
     @inlinable
     public init(databaseID: UInt32 = 0) {
@@ -25,9 +26,11 @@ public struct DatabaseResponse: Hashable, Sendable {
     }
 }
 
-extension DatabaseResponse: ResponseMessage {
+extension DatabaseResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "DatabaseResponse" }
     @inlinable public static var kind: ResponseKind { .database }
+    @inlinable package static var anyKind: AnyResponseKind { .database }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding
@@ -52,6 +55,9 @@ extension DatabaseResponse: DqliteMessage {
         if self.servesLocalReads {
             throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.servesLocalReads")
         }
+        if !self.features.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.features")
+        }
         return 8
     }
 
@@ -70,6 +76,7 @@ extension DatabaseResponse: DqliteMessage {
         self.heartbeatIntervalMilliseconds = 0
         self.sharesConnections = false
         self.servesLocalReads = false
+        self.features = []
     }
 
     @inlinable
@@ -80,6 +87,7 @@ extension DatabaseResponse: DqliteMessage {
         message.heartbeatIntervalMilliseconds = 0
         message.sharesConnections = false
         message.servesLocalReads = false
+        message.features = []
         return message
     }
 }
@@ -96,6 +104,11 @@ extension DatabaseResponse: ProtobufMessage {
         if self.heartbeatIntervalMilliseconds != 0 { size &+= 1 &+ varintSize(self.heartbeatIntervalMilliseconds) }
         if self.sharesConnections { size &+= 2 }
         if self.servesLocalReads { size &+= 2 }
+        if !self.features.isEmpty {
+            var packedSize = 0
+            for element in self.features { packedSize &+= varintSize(UInt64(element.rawValue)) }
+            size &+= 1 &+ lengthDelimitedSize(packedSize)
+        }
         return size
     }
 
@@ -109,6 +122,12 @@ extension DatabaseResponse: ProtobufMessage {
         }
         if self.sharesConnections { writer.varint(1, key: ProtobufKey.sharesConnections) }
         if self.servesLocalReads { writer.varint(1, key: ProtobufKey.servesLocalReads) }
+        if !self.features.isEmpty {
+            var packedSize = 0
+            for element in self.features { packedSize &+= varintSize(UInt64(element.rawValue)) }
+            writer.varint(UInt64(packedSize), key: ProtobufKey.features)
+            for element in self.features { writer.varint(UInt64(element.rawValue)) }
+        }
     }
 
     @inlinable
@@ -122,6 +141,13 @@ extension DatabaseResponse: ProtobufMessage {
             case ProtobufKey.heartbeatIntervalMilliseconds: self.heartbeatIntervalMilliseconds = try reader.varint()
             case ProtobufKey.sharesConnections: self.sharesConnections = try reader.varint() != 0
             case ProtobufKey.servesLocalReads: self.servesLocalReads = try reader.varint() != 0
+            case ProtobufKey.features:
+                var elements = try reader.nested("DatabaseResponse")
+                while !elements.isAtEnd {
+                    self.features.append(Feature(rawValue: UInt32(truncatingIfNeeded: try elements.varint())))
+                }
+            case ProtobufKey.features & ~7:
+                self.features.append(Feature(rawValue: UInt32(truncatingIfNeeded: try reader.varint())))
             default: try reader.skip(key)
             }
         }
@@ -137,5 +163,6 @@ extension DatabaseResponse {
         @inlinable public static var heartbeatIntervalMilliseconds: UInt32 { 32 }
         @inlinable public static var sharesConnections: UInt32 { 40 }
         @inlinable public static var servesLocalReads: UInt32 { 48 }
+        @inlinable public static var features: UInt32 { 58 }
     }
 }

@@ -14,11 +14,18 @@ public struct DeleteDatabaseRequest: Hashable, Sendable {
     }
 }
 
-extension DeleteDatabaseRequest: RequestWithResponse {
+extension DeleteDatabaseRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "DeleteDatabaseRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .deleteDatabase }
+    @inlinable package static var anyKind: AnyRequestKind { .deleteDatabase }
     @inlinable public var body: Request.Body { .deleteDatabase(self) }
+    @inlinable package var anyBody: Request.AnyBody { .deleteDatabase(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 extension DeleteDatabaseRequest: ProtobufOnlyMessage {}

@@ -13,9 +13,11 @@ public struct EmptyResponse: Hashable, Sendable {
     }
 }
 
-extension EmptyResponse: ResponseMessage {
+extension EmptyResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "EmptyResponse" }
     @inlinable public static var kind: ResponseKind { .empty }
+    @inlinable package static var anyKind: AnyResponseKind { .empty }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding

@@ -19,14 +19,17 @@ public struct ExecRequest: Hashable, Sendable {
     }
 }
 
-extension ExecRequest: RequestWithResponse {
+extension ExecRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "ExecRequest" }
     public typealias Response = ResultResponse
     @inlinable public static var kind: RequestKind { .exec }
+    @inlinable package static var anyKind: AnyRequestKind { .exec }
     @inlinable public var body: Request.Body { .exec(self) }
+    @inlinable package var anyBody: Request.AnyBody { .exec(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }
+    @inlinable public var responseRevision: UInt8? { nil }
     @inlinable public var lowestRevision: UInt8 { self.parameters.count > 255 ? 1 : 0 }
 }
 

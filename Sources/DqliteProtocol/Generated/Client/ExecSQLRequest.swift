@@ -20,14 +20,17 @@ public struct ExecSQLRequest: Hashable, Sendable {
     }
 }
 
-extension ExecSQLRequest: RequestWithResponse {
+extension ExecSQLRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "ExecSQLRequest" }
     public typealias Response = ResultResponse
     @inlinable public static var kind: RequestKind { .execSQL }
+    @inlinable package static var anyKind: AnyRequestKind { .execSQL }
     @inlinable public var body: Request.Body { .execSQL(self) }
+    @inlinable package var anyBody: Request.AnyBody { .execSQL(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }
+    @inlinable public var responseRevision: UInt8? { nil }
     @inlinable public var lowestRevision: UInt8 { self.parameters.count > 255 ? 1 : 0 }
 }
 

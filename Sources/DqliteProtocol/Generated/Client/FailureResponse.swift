@@ -16,6 +16,8 @@ public struct FailureResponse: Hashable, Sendable {
     public var leaderAddress: String
     /// Whether the request was waiting for the write lock, or behind other writes, when it timed out or was canceled.
     public var awaitedWriteLock: Bool = false
+    /// Whether the node does not know the request. The code is 1005 then, as for a request that it cannot decode.
+    public var unknownRequest: Bool = false
 
     @inlinable
     public init(
@@ -31,9 +33,11 @@ public struct FailureResponse: Hashable, Sendable {
     }
 }
 
-extension FailureResponse: ResponseMessage {
+extension FailureResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "FailureResponse" }
     @inlinable public static var kind: ResponseKind { .failure }
+    @inlinable package static var anyKind: AnyResponseKind { .failure }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding
@@ -53,6 +57,9 @@ extension FailureResponse: DqliteMessage {
         if self.awaitedWriteLock {
             throw WireEncodingError(.protobufOnly, field: "FailureResponse.awaitedWriteLock")
         }
+        if self.unknownRequest {
+            throw WireEncodingError(.protobufOnly, field: "FailureResponse.unknownRequest")
+        }
         size &+= try dqliteTextSize(self.message, field: "FailureResponse.message")
         return size
     }
@@ -70,6 +77,7 @@ extension FailureResponse: DqliteMessage {
         self.outcome = .unspecified
         self.leaderAddress = ""
         self.awaitedWriteLock = false
+        self.unknownRequest = false
     }
 
     @inlinable
@@ -78,6 +86,7 @@ extension FailureResponse: DqliteMessage {
         message.outcome = .unspecified
         message.leaderAddress = ""
         message.awaitedWriteLock = false
+        message.unknownRequest = false
         return message
     }
 }
@@ -93,6 +102,7 @@ extension FailureResponse: ProtobufMessage {
         if self.outcome.rawValue != 0 { size &+= 1 &+ varintSize(UInt64(self.outcome.rawValue)) }
         if !self.leaderAddress.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.leaderAddress.utf8.count) }
         if self.awaitedWriteLock { size &+= 2 }
+        if self.unknownRequest { size &+= 2 }
         return size
     }
 
@@ -103,6 +113,7 @@ extension FailureResponse: ProtobufMessage {
         if self.outcome.rawValue != 0 { writer.varint(UInt64(self.outcome.rawValue), key: ProtobufKey.outcome) }
         if !self.leaderAddress.isEmpty { writer.string(self.leaderAddress, key: ProtobufKey.leaderAddress) }
         if self.awaitedWriteLock { writer.varint(1, key: ProtobufKey.awaitedWriteLock) }
+        if self.unknownRequest { writer.varint(1, key: ProtobufKey.unknownRequest) }
     }
 
     @inlinable
@@ -116,6 +127,7 @@ extension FailureResponse: ProtobufMessage {
                 self.outcome = WriteOutcome(rawValue: UInt32(truncatingIfNeeded: try reader.varint()))
             case ProtobufKey.leaderAddress: self.leaderAddress = try reader.string()
             case ProtobufKey.awaitedWriteLock: self.awaitedWriteLock = try reader.varint() != 0
+            case ProtobufKey.unknownRequest: self.unknownRequest = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -130,5 +142,6 @@ extension FailureResponse {
         @inlinable public static var outcome: UInt32 { 24 }
         @inlinable public static var leaderAddress: UInt32 { 34 }
         @inlinable public static var awaitedWriteLock: UInt32 { 40 }
+        @inlinable public static var unknownRequest: UInt32 { 48 }
     }
 }

@@ -17,9 +17,11 @@ public struct FilesResponse: Hashable, Sendable {
     }
 }
 
-extension FilesResponse: ResponseMessage {
+extension FilesResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "FilesResponse" }
     @inlinable public static var kind: ResponseKind { .files }
+    @inlinable package static var anyKind: AnyResponseKind { .files }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding

@@ -13,9 +13,11 @@ public struct LegacyServerResponse: Hashable, Sendable {
     }
 }
 
-extension LegacyServerResponse: ResponseMessage {
+extension LegacyServerResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "LegacyServerResponse" }
     @inlinable public static var kind: ResponseKind { .server }
+    @inlinable package static var anyKind: AnyResponseKind { .server }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding

@@ -16,9 +16,11 @@ public struct MetadataResponse: Hashable, Sendable {
     }
 }
 
-extension MetadataResponse: ResponseMessage {
+extension MetadataResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "MetadataResponse" }
     @inlinable public static var kind: ResponseKind { .metadata }
+    @inlinable package static var anyKind: AnyResponseKind { .metadata }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding

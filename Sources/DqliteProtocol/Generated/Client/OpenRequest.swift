@@ -21,11 +21,18 @@ public struct OpenRequest: Hashable, Sendable {
     }
 }
 
-extension OpenRequest: RequestWithResponse {
+extension OpenRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "OpenRequest" }
     public typealias Response = DatabaseResponse
     @inlinable public static var kind: RequestKind { .open }
+    @inlinable package static var anyKind: AnyRequestKind { .open }
     @inlinable public var body: Request.Body { .open(self) }
+    @inlinable package var anyBody: Request.AnyBody { .open(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 // MARK: The dqlite encoding

@@ -13,11 +13,18 @@ public struct RemoveRequest: Hashable, Sendable {
     }
 }
 
-extension RemoveRequest: RequestWithResponse {
+extension RemoveRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "RemoveRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .remove }
+    @inlinable package static var anyKind: AnyRequestKind { .remove }
     @inlinable public var body: Request.Body { .remove(self) }
+    @inlinable package var anyBody: Request.AnyBody { .remove(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 // MARK: The dqlite encoding

@@ -17,9 +17,11 @@ public struct ResultResponse: Hashable, Sendable {
     }
 }
 
-extension ResultResponse: ResponseMessage {
+extension ResultResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "ResultResponse" }
     @inlinable public static var kind: ResponseKind { .result }
+    @inlinable package static var anyKind: AnyResponseKind { .result }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding

@@ -27,9 +27,11 @@ public struct RowsResponse: Hashable, Sendable {
     }
 }
 
-extension RowsResponse: ResponseMessage {
+extension RowsResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "RowsResponse" }
     @inlinable public static var kind: ResponseKind { .rows }
+    @inlinable package static var anyKind: AnyResponseKind { .rows }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding

@@ -16,9 +16,11 @@ public struct ServerResponse: Hashable, Sendable {
     }
 }
 
-extension ServerResponse: ResponseMessage {
+extension ServerResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "ServerResponse" }
     @inlinable public static var kind: ResponseKind { .server }
+    @inlinable package static var anyKind: AnyResponseKind { .server }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding

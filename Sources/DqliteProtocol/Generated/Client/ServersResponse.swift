@@ -7,17 +7,17 @@ public import DqliteWire
 public struct ServersResponse: Hashable, Sendable {
     /// The servers, in the order of the cluster configuration.
     public var servers: [Server]
-    /// The version of the cluster, if the request has set `raise_version`. Zero if the node is too old to raise it.
+    /// Deprecated. For `raise_version`: the version of the cluster. Zero if the node is too old to raise it.
     public var version: UInt64 = 0
-    /// One report if the request has set `reports_copy`. None if the node is too old for it.
+    /// Deprecated. For `reports_copy`: one report, or none if the node is too old for it.
     public var copies: [CopyReport] = []
-    /// Whether the request has set `lists_databases`, and the node is new enough for it.
+    /// Deprecated. For `lists_databases`: whether the node is new enough for it.
     public var listsDatabases: Bool = false
-    /// The names of the databases in order, except for empty and deleted ones.
+    /// Deprecated. For `lists_databases`: the names.
     public var databases: [String] = []
-    /// One report if the request has set `reports_status`. None if the node is too old for it.
+    /// Deprecated. For `reports_status`: one report, or none if the node is too old for it.
     public var reports: [NodeReport] = []
-    /// Whether the request has an upload, and the node is new enough for it.
+    /// Deprecated. For `uploads`: whether the node is new enough for it.
     public var acceptsUpload: Bool = false
 
     @inlinable
@@ -26,9 +26,10 @@ public struct ServersResponse: Hashable, Sendable {
     }
 }
 
-extension ServersResponse: ResponseMessage {
+extension ServersResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "ServersResponse" }
     @inlinable public static var kind: ResponseKind { .servers }
+    @inlinable package static var anyKind: AnyResponseKind { .servers }
     @inlinable public static var revisionIsInHeader: Bool { false }
 }
 

@@ -23,9 +23,11 @@ public struct StatementResponse: Hashable, Sendable {
     }
 }
 
-extension StatementResponse: ResponseMessage {
+extension StatementResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "StatementResponse" }
     @inlinable public static var kind: ResponseKind { .statement }
+    @inlinable package static var anyKind: AnyResponseKind { .statement }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding

@@ -13,11 +13,18 @@ public struct TransferRequest: Hashable, Sendable {
     }
 }
 
-extension TransferRequest: RequestWithResponse {
+extension TransferRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "TransferRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .transfer }
+    @inlinable package static var anyKind: AnyRequestKind { .transfer }
     @inlinable public var body: Request.Body { .transfer(self) }
+    @inlinable package var anyBody: Request.AnyBody { .transfer(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 // MARK: The dqlite encoding

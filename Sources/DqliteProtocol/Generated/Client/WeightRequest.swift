@@ -13,11 +13,18 @@ public struct WeightRequest: Hashable, Sendable {
     }
 }
 
-extension WeightRequest: RequestWithResponse {
+extension WeightRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "WeightRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .weight }
+    @inlinable package static var anyKind: AnyRequestKind { .weight }
     @inlinable public var body: Request.Body { .weight(self) }
+    @inlinable package var anyBody: Request.AnyBody { .weight(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 // MARK: The dqlite encoding

@@ -14,9 +14,11 @@ public struct WelcomeResponse: Hashable, Sendable {
     }
 }
 
-extension WelcomeResponse: ResponseMessage {
+extension WelcomeResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "WelcomeResponse" }
     @inlinable public static var kind: ResponseKind { .welcome }
+    @inlinable package static var anyKind: AnyResponseKind { .welcome }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 // MARK: The dqlite encoding

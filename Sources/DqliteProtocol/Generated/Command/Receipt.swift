@@ -13,6 +13,14 @@ public struct Receipt: Hashable, Sendable {
         case failure(FailureResponse)
     }
 
+    /// All members of `response`.
+    @usableFromInline package enum AnyResponse: Hashable, Sendable {
+        /// The request has succeeded.
+        case result(ResultResponse)
+        /// The request has failed after it had committed something.
+        case failure(FailureResponse)
+    }
+
     /// The `exactly_once_session` of the request.
     public var session: UInt64
     /// The `exactly_once_sequence` of the request.
@@ -20,7 +28,7 @@ public struct Receipt: Hashable, Sendable {
     /// The response, if it consists of rows. Each element is the body of a RowsResponse.
     public var rows: [[UInt8]]
     /// The response, if it is a single message.
-    public var response: Response?
+    @usableFromInline package var anyResponse: AnyResponse?
 
     @inlinable
     public init(session: UInt64 = 0, sequence: UInt64 = 0, rows: [[UInt8]] = [], response: Response? = nil) {
@@ -44,7 +52,7 @@ extension Receipt: ProtobufMessage {
         if self.session != 0 { size &+= 1 &+ varintSize(self.session) }
         if self.sequence != 0 { size &+= 1 &+ varintSize(self.sequence) }
         for element in self.rows { size &+= 1 &+ lengthDelimitedSize(element.count) }
-        if let response = self.response { size &+= response.protobufFieldSize }
+        size &+= self.anyResponse?.protobufFieldSize ?? 0
         return size
     }
 
@@ -53,7 +61,7 @@ extension Receipt: ProtobufMessage {
         if self.session != 0 { writer.varint(self.session, key: ProtobufKey.session) }
         if self.sequence != 0 { writer.varint(self.sequence, key: ProtobufKey.sequence) }
         for element in self.rows { writer.bytes(element, key: ProtobufKey.rows) }
-        self.response?.encodeProtobufField(into: &writer)
+        self.anyResponse?.encodeProtobufField(into: &writer)
     }
 
     @inlinable
@@ -67,8 +75,8 @@ extension Receipt: ProtobufMessage {
                 reader.reserveCapacity(of: &self.rows, key: key)
                 self.rows.append([UInt8](try reader.bytes()))
             default:
-                if let response = try Response(protobuf: &reader, key: key, after: self.response) {
-                    self.response = response
+                if let member = try AnyResponse(protobuf: &reader, key: key, after: self.anyResponse) {
+                    self.anyResponse = member
                 } else {
                     try reader.skip(key)
                 }
@@ -88,21 +96,46 @@ extension Receipt {
     }
 }
 
+extension Receipt {
+    /// The response, if it is a single message.
+    ///
+    /// This is `nil` for a member that has a property of its own.
+    @inlinable
+    public var response: Response? {
+        get {
+            switch self.anyResponse {
+            case .result(let value)?: .result(value)
+            case .failure(let value)?: .failure(value)
+            default: nil
+            }
+        }
+        set {
+            switch newValue {
+            case .result(let value)?: self.anyResponse = .result(value)
+            case .failure(let value)?: self.anyResponse = .failure(value)
+            case nil: self.anyResponse = nil
+            }
+        }
+    }
+}
+
 extension Receipt.Response {
     /// The message.
     public var message: any ProtobufMessage {
         switch self {
-        case .result(let message): message
-        case .failure(let message): message
+        case .result(let value): value
+        case .failure(let value): value
         }
     }
+}
 
+extension Receipt.AnyResponse {
     /// The size of the field in bytes, including its key and length.
     @inlinable
     var protobufFieldSize: Int {
         switch self {
-        case .result(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .failure(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
+        case .result(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .failure(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -110,8 +143,8 @@ extension Receipt.Response {
     @inlinable
     func encodeProtobufField(into writer: inout ProtobufWriter) {
         switch self {
-        case .result(let message): writer.message(message, key: Receipt.ProtobufKey.result)
-        case .failure(let message): writer.message(message, key: Receipt.ProtobufKey.failure)
+        case .result(let value): writer.message(value, key: Receipt.ProtobufKey.result)
+        case .failure(let value): writer.message(value, key: Receipt.ProtobufKey.failure)
         }
     }
 
@@ -120,8 +153,12 @@ extension Receipt.Response {
     @inlinable
     init?(protobuf reader: inout ProtobufReader, key: UInt32, after earlier: Self?) throws(WireError) {
         switch key {
-        case Receipt.ProtobufKey.result: self = .result(try reader.nestedMessage(after: earlier?.message))
-        case Receipt.ProtobufKey.failure: self = .failure(try reader.nestedMessage(after: earlier?.message))
+        case Receipt.ProtobufKey.result:
+            let part: ResultResponse? = if case .result(let value)? = earlier { value } else { nil }
+            self = .result(try reader.nestedMessage(after: part))
+        case Receipt.ProtobufKey.failure:
+            let part: FailureResponse? = if case .failure(let value)? = earlier { value } else { nil }
+            self = .failure(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

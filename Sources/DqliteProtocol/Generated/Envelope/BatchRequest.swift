@@ -16,11 +16,18 @@ public struct BatchRequest: Hashable, Sendable {
     }
 }
 
-extension BatchRequest: RequestWithResponse {
+extension BatchRequest: RequestWithResponse, AnyRequestWithResponse {
     @inlinable public static var messageName: StaticString { "BatchRequest" }
     public typealias Response = BatchResponse
     @inlinable public static var kind: RequestKind { .batch }
+    @inlinable package static var anyKind: AnyRequestKind { .batch }
     @inlinable public var body: Request.Body { .batch(self) }
+    @inlinable package var anyBody: Request.AnyBody { .batch(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 extension BatchRequest: ProtobufOnlyMessage {}

@@ -14,9 +14,11 @@ public struct BatchResponse: Hashable, Sendable {
     }
 }
 
-extension BatchResponse: ResponseMessage {
+extension BatchResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "BatchResponse" }
     @inlinable public static var kind: ResponseKind { .batch }
+    @inlinable package static var anyKind: AnyResponseKind { .batch }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 extension BatchResponse: ProtobufOnlyMessage {}

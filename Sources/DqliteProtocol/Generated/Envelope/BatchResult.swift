@@ -14,8 +14,18 @@ public struct BatchResult: Hashable, Sendable {
         case failure(FailureResponse)
     }
 
+    /// All members of `outcome`.
+    @usableFromInline package enum AnyOutcome: Hashable, Sendable {
+        /// The statement succeeded and returned no rows.
+        case result(ResultResponse)
+        /// The rows of the statement. If `more` is set, the next result of the batch is another part of these rows.
+        case rows(RowsResponse)
+        /// The statement failed.
+        case failure(FailureResponse)
+    }
+
     /// The outcome of the statement.
-    public var outcome: Outcome?
+    @usableFromInline package var anyOutcome: AnyOutcome?
 
     @inlinable
     public init(outcome: Outcome? = nil) {
@@ -33,13 +43,13 @@ extension BatchResult: ProtobufMessage {
     @inlinable
     public var protobufEncodedSize: Int {
         var size = 0
-        if let outcome = self.outcome { size &+= outcome.protobufFieldSize }
+        size &+= self.anyOutcome?.protobufFieldSize ?? 0
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
-        self.outcome?.encodeProtobufField(into: &writer)
+        self.anyOutcome?.encodeProtobufField(into: &writer)
     }
 
     @inlinable
@@ -48,8 +58,8 @@ extension BatchResult: ProtobufMessage {
         while let key = try reader.nextKey() {
             switch key {
             default:
-                if let outcome = try Outcome(protobuf: &reader, key: key, after: self.outcome) {
-                    self.outcome = outcome
+                if let member = try AnyOutcome(protobuf: &reader, key: key, after: self.anyOutcome) {
+                    self.anyOutcome = member
                 } else {
                     try reader.skip(key)
                 }
@@ -67,23 +77,50 @@ extension BatchResult {
     }
 }
 
+extension BatchResult {
+    /// The outcome of the statement.
+    ///
+    /// This is `nil` for a member that has a property of its own.
+    @inlinable
+    public var outcome: Outcome? {
+        get {
+            switch self.anyOutcome {
+            case .result(let value)?: .result(value)
+            case .rows(let value)?: .rows(value)
+            case .failure(let value)?: .failure(value)
+            default: nil
+            }
+        }
+        set {
+            switch newValue {
+            case .result(let value)?: self.anyOutcome = .result(value)
+            case .rows(let value)?: self.anyOutcome = .rows(value)
+            case .failure(let value)?: self.anyOutcome = .failure(value)
+            case nil: self.anyOutcome = nil
+            }
+        }
+    }
+}
+
 extension BatchResult.Outcome {
     /// The message.
     public var message: any ProtobufMessage {
         switch self {
-        case .result(let message): message
-        case .rows(let message): message
-        case .failure(let message): message
+        case .result(let value): value
+        case .rows(let value): value
+        case .failure(let value): value
         }
     }
+}
 
+extension BatchResult.AnyOutcome {
     /// The size of the field in bytes, including its key and length.
     @inlinable
     var protobufFieldSize: Int {
         switch self {
-        case .result(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .rows(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .failure(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
+        case .result(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .rows(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .failure(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -91,9 +128,9 @@ extension BatchResult.Outcome {
     @inlinable
     func encodeProtobufField(into writer: inout ProtobufWriter) {
         switch self {
-        case .result(let message): writer.message(message, key: BatchResult.ProtobufKey.result)
-        case .rows(let message): writer.message(message, key: BatchResult.ProtobufKey.rows)
-        case .failure(let message): writer.message(message, key: BatchResult.ProtobufKey.failure)
+        case .result(let value): writer.message(value, key: BatchResult.ProtobufKey.result)
+        case .rows(let value): writer.message(value, key: BatchResult.ProtobufKey.rows)
+        case .failure(let value): writer.message(value, key: BatchResult.ProtobufKey.failure)
         }
     }
 
@@ -102,9 +139,15 @@ extension BatchResult.Outcome {
     @inlinable
     init?(protobuf reader: inout ProtobufReader, key: UInt32, after earlier: Self?) throws(WireError) {
         switch key {
-        case BatchResult.ProtobufKey.result: self = .result(try reader.nestedMessage(after: earlier?.message))
-        case BatchResult.ProtobufKey.rows: self = .rows(try reader.nestedMessage(after: earlier?.message))
-        case BatchResult.ProtobufKey.failure: self = .failure(try reader.nestedMessage(after: earlier?.message))
+        case BatchResult.ProtobufKey.result:
+            let part: ResultResponse? = if case .result(let value)? = earlier { value } else { nil }
+            self = .result(try reader.nestedMessage(after: part))
+        case BatchResult.ProtobufKey.rows:
+            let part: RowsResponse? = if case .rows(let value)? = earlier { value } else { nil }
+            self = .rows(try reader.nestedMessage(after: part))
+        case BatchResult.ProtobufKey.failure:
+            let part: FailureResponse? = if case .failure(let value)? = earlier { value } else { nil }
+            self = .failure(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

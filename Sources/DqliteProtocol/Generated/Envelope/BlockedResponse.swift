@@ -14,9 +14,11 @@ public struct BlockedResponse: Hashable, Sendable {
     }
 }
 
-extension BlockedResponse: ResponseMessage {
+extension BlockedResponse: ResponseMessage, AnyResponseMessage {
     @inlinable public static var messageName: StaticString { "BlockedResponse" }
     @inlinable public static var kind: ResponseKind { .blocked }
+    @inlinable package static var anyKind: AnyResponseKind { .blocked }
+    @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
 extension BlockedResponse: ProtobufOnlyMessage {}

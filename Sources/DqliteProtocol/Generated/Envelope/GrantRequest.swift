@@ -17,10 +17,17 @@ public struct GrantRequest: Hashable, Sendable {
     }
 }
 
-extension GrantRequest: RequestMessage {
+extension GrantRequest: RequestMessage, AnyRequestMessage {
     @inlinable public static var messageName: StaticString { "GrantRequest" }
     @inlinable public static var kind: RequestKind { .grant }
+    @inlinable package static var anyKind: AnyRequestKind { .grant }
     @inlinable public var body: Request.Body { .grant(self) }
+    @inlinable package var anyBody: Request.AnyBody { .grant(self) }
+    @inlinable public static var needsDatabase: Bool { false }
+    @inlinable public static var mayWrite: Bool { false }
+    @inlinable public static var canBeInterrupted: Bool { false }
+    @inlinable public var responseRevision: UInt8? { nil }
+    @inlinable public var lowestRevision: UInt8 { 0 }
 }
 
 extension GrantRequest: ProtobufOnlyMessage {}

@@ -57,6 +57,10 @@ public struct Request: Hashable, Sendable {
         /// Asks for the files of a database, in a form that SQLite can open.
         case dump(DumpRequest)
         /// Asks for the servers of the cluster.
+        ///
+        /// The other fields than `format` select operations that now have their own requests. They are deprecated, and
+        /// only for nodes that reject those as unknown. A request may select one operation, and needs the right of that
+        /// operation.
         case cluster(ClusterRequest)
         /// Transfers leadership to another voter. Send this request to the leader.
         case transfer(TransferRequest)
@@ -67,6 +71,90 @@ public struct Request: Hashable, Sendable {
         /// Deletes a database on all nodes. Send this request to the leader. Sessions that use the database find it
         /// empty from then on, and their open transactions can no longer write.
         case deleteDatabase(DeleteDatabaseRequest)
+    }
+
+    /// All members of `body`.
+    @usableFromInline package enum AnyBody: Hashable, Sendable {
+        /// Cancels another request. There is no response to this message, only to the canceled request.
+        case cancel(CancelRequest)
+        /// Allows the node to send more of a result. There is no response.
+        case grant(GrantRequest)
+        /// Ends a session: rolls back its transaction and releases its statements. The response is EmptyResponse.
+        case closeSession(CloseSessionRequest)
+        /// Reserved for running several statements in one request. Nodes respond with Failure 1 until they support it.
+        case batch(BatchRequest)
+        /// Asks a node for the leader of the cluster. Every node accepts this request.
+        case leader(LeaderRequest)
+        /// Identifies the client. This request is optional, and swift-dqlite nodes ignore the ID.
+        case client(ClientRequest)
+        /// Tells the node that the client is alive. Nodes do not need this request, because they watch the connection
+        /// itself.
+        case heartbeat(HeartbeatRequest)
+        /// Opens a database for the connection or, in the protobuf encoding, for the session. Opening a database does
+        /// not create it. The first committed transaction does.
+        case open(OpenRequest)
+        /// Prepares a statement. In revision 0 and in the protobuf encoding, the node rejects SQL text that continues
+        /// after the first statement. In revision 1, it returns the offset of the remaining text.
+        case prepare(PrepareRequest)
+        /// Runs a prepared statement without returning rows. If the statement yields rows, they are discarded.
+        case exec(ExecRequest)
+        /// Runs a prepared statement and returns its rows.
+        case query(QueryRequest)
+        /// Releases a prepared statement. The node may reuse its ID.
+        case finalize(FinalizeRequest)
+        /// Runs one or more SQL statements without returning rows. Unless a transaction is open, each statement is
+        /// committed separately. The first error ends the request, and the statements before it keep their effect.
+        case execSQL(ExecSQLRequest)
+        /// Runs one SQL statement and returns its rows.
+        case querySQL(QuerySQLRequest)
+        /// Interrupts the statement that is running on this connection or, in the protobuf encoding, in this session.
+        case interrupt(InterruptRequest)
+        /// Turns the connection into a stream of messages between nodes (see raft.proto). The stream goes in one
+        /// direction only, from the sender to the receiver.
+        case connect(ConnectRequest)
+        /// Adds a server to the cluster as a spare. Send this request to the leader.
+        case add(AddRequest)
+        /// Changes the role of a server. Send this request to the leader. Without `role`, this is the older Promote
+        /// request, which makes the server a voter.
+        case assign(AssignRequest)
+        /// Removes a server from the cluster. Send this request to the leader.
+        case remove(RemoveRequest)
+        /// Asks for the files of a database, in a form that SQLite can open.
+        case dump(DumpRequest)
+        /// Asks for the servers of the cluster.
+        ///
+        /// The other fields than `format` select operations that now have their own requests. They are deprecated, and
+        /// only for nodes that reject those as unknown. A request may select one operation, and needs the right of that
+        /// operation.
+        case cluster(ClusterRequest)
+        /// Transfers leadership to another voter. Send this request to the leader.
+        case transfer(TransferRequest)
+        /// Asks a node for its failure domain and weight.
+        case describe(DescribeRequest)
+        /// Sets the weight of the node that receives the request.
+        case weight(WeightRequest)
+        /// Deletes a database on all nodes. Send this request to the leader. Sessions that use the database find it
+        /// empty from then on, and their open transactions can no longer write.
+        case deleteDatabase(DeleteDatabaseRequest)
+        /// Asks a node for its state. Any node responds, even without a leader.
+        case status(StatusRequest)
+        /// Asks a node for the digests of its own databases. Any node responds.
+        indirect case verify(VerifyRequest)
+        /// Asks for the names of the databases. Any node responds, once it has applied all committed entries.
+        case listDatabases(ListDatabasesRequest)
+        /// Asks the leader to raise the version of the cluster. The request fails if a member does not respond, or is
+        /// older than the leader.
+        case raiseVersion(RaiseVersionRequest)
+        /// Sends a piece of a SQLite file to import. Send the pieces to the leader, each after the response to the
+        /// previous one. The response to the last piece arrives when the import is committed.
+        indirect case upload(UploadRequest)
+        /// Asks the leader for the response to an exactly-once ExecRequest or ExecSQLRequest.
+        indirect case resolve(ResolveRequest)
+        /// Asks the leader for the rows of an exactly-once QueryRequest or QuerySQLRequest.
+        indirect case resolveRows(ResolveRowsRequest)
+        /// Closes the session's snapshot, and responds when a commit may have changed what the queries have read from
+        /// it. The request needs a session and READ_CONSISTENCY_STALE.
+        case awaitChange(AwaitChangeRequest)
     }
 
     /// ID of the request, chosen by the client. It must not be zero, and no other unfinished request on the connection
@@ -87,7 +175,7 @@ public struct Request: Hashable, Sendable {
     public var maximumStalenessMilliseconds: UInt64
     /// A `commit_index` from any node, or zero. The statement waits until this node has applied that entry, and fails
     /// with "not leader" after a second. An index that no node has sent only makes it wait for all committed entries.
-    /// This field requires `serves_local_reads`.
+    /// This field requires FEATURE_LOCAL_READS.
     public var minimumCommitIndex: UInt64
     /// For an exactly-once write: the number from the DatabaseResponse. Zero for all other requests.
     public var exactlyOnceSession: UInt64
@@ -98,8 +186,8 @@ public struct Request: Hashable, Sendable {
     public var inTransaction: Bool
     /// For a statement in session 0: its database, if that is not the one that session 0 has opened.
     public var database: String = ""
-    /// If this is not zero, the node runs nothing, and returns the response of an earlier exactly-once write. The value
-    /// is an `applied_index` that the client had received before it sent that write.
+    /// Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this
+    /// `after` and the exactly-once numbers of the envelope.
     public var resolveAfter: UInt64 = 0
     /// Ignored.
     public var exactlyOnceAcknowledged: UInt64
@@ -111,14 +199,13 @@ public struct Request: Hashable, Sendable {
     /// Asks for `commit_index` in the responses to a statement.
     public var wantsCommitIndex: Bool = false
     /// The query reads the session's snapshot, and opens one if the session has none. It needs a session,
-    /// READ_CONSISTENCY_STALE, and `serves_local_reads`.
+    /// READ_CONSISTENCY_STALE, and FEATURE_LOCAL_READS.
     public var holdsSnapshot: Bool = false
-    /// For ExecSQLRequest, under the same conditions: the node runs nothing, closes the session's snapshot, and
-    /// responds when a commit may have changed what the queries have read from it.
+    /// Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
     public var awaitsChange: Bool = false
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
-    public var body: Body?
+    @usableFromInline package var anyBody: AnyBody?
 
     @inlinable
     public init(
@@ -178,7 +265,7 @@ extension Request: ProtobufMessage {
         if self.wantsCommitIndex { size &+= 3 }
         if self.holdsSnapshot { size &+= 3 }
         if self.awaitsChange { size &+= 3 }
-        if let body = self.body { size &+= body.protobufFieldSize }
+        size &+= self.anyBody?.protobufFieldSize ?? 0
         return size
     }
 
@@ -212,7 +299,7 @@ extension Request: ProtobufMessage {
         if self.wantsCommitIndex { writer.varint(1, key: ProtobufKey.wantsCommitIndex) }
         if self.holdsSnapshot { writer.varint(1, key: ProtobufKey.holdsSnapshot) }
         if self.awaitsChange { writer.varint(1, key: ProtobufKey.awaitsChange) }
-        self.body?.encodeProtobufField(into: &writer)
+        self.anyBody?.encodeProtobufField(into: &writer)
     }
 
     @inlinable
@@ -240,8 +327,8 @@ extension Request: ProtobufMessage {
             case ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
             case ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             default:
-                if let body = try Body(protobuf: &reader, key: key, after: self.body) {
-                    self.body = body
+                if let member = try AnyBody(protobuf: &reader, key: key, after: self.anyBody) {
+                    self.anyBody = member
                 } else {
                     try reader.skip(key)
                 }
@@ -296,6 +383,207 @@ extension Request {
         @inlinable public static var describe: UInt32 { 306 }
         @inlinable public static var weight: UInt32 { 314 }
         @inlinable public static var deleteDatabase: UInt32 { 2402 }
+        @inlinable public static var status: UInt32 { 2410 }
+        @inlinable public static var verify: UInt32 { 2418 }
+        @inlinable public static var listDatabases: UInt32 { 2426 }
+        @inlinable public static var raiseVersion: UInt32 { 2434 }
+        @inlinable public static var upload: UInt32 { 2442 }
+        @inlinable public static var resolve: UInt32 { 2450 }
+        @inlinable public static var resolveRows: UInt32 { 2458 }
+        @inlinable public static var awaitChange: UInt32 { 2466 }
+    }
+}
+
+extension Request {
+    /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
+    /// is the number of the request in that encoding plus 20.
+    ///
+    /// This is `nil` for a member that has a property of its own.
+    @inlinable
+    public var body: Body? {
+        get {
+            switch self.anyBody {
+            case .cancel(let value)?: .cancel(value)
+            case .grant(let value)?: .grant(value)
+            case .closeSession(let value)?: .closeSession(value)
+            case .batch(let value)?: .batch(value)
+            case .leader(let value)?: .leader(value)
+            case .client(let value)?: .client(value)
+            case .heartbeat(let value)?: .heartbeat(value)
+            case .open(let value)?: .open(value)
+            case .prepare(let value)?: .prepare(value)
+            case .exec(let value)?: .exec(value)
+            case .query(let value)?: .query(value)
+            case .finalize(let value)?: .finalize(value)
+            case .execSQL(let value)?: .execSQL(value)
+            case .querySQL(let value)?: .querySQL(value)
+            case .interrupt(let value)?: .interrupt(value)
+            case .connect(let value)?: .connect(value)
+            case .add(let value)?: .add(value)
+            case .assign(let value)?: .assign(value)
+            case .remove(let value)?: .remove(value)
+            case .dump(let value)?: .dump(value)
+            case .cluster(let value)?: .cluster(value)
+            case .transfer(let value)?: .transfer(value)
+            case .describe(let value)?: .describe(value)
+            case .weight(let value)?: .weight(value)
+            case .deleteDatabase(let value)?: .deleteDatabase(value)
+            default: nil
+            }
+        }
+        set {
+            switch newValue {
+            case .cancel(let value)?: self.anyBody = .cancel(value)
+            case .grant(let value)?: self.anyBody = .grant(value)
+            case .closeSession(let value)?: self.anyBody = .closeSession(value)
+            case .batch(let value)?: self.anyBody = .batch(value)
+            case .leader(let value)?: self.anyBody = .leader(value)
+            case .client(let value)?: self.anyBody = .client(value)
+            case .heartbeat(let value)?: self.anyBody = .heartbeat(value)
+            case .open(let value)?: self.anyBody = .open(value)
+            case .prepare(let value)?: self.anyBody = .prepare(value)
+            case .exec(let value)?: self.anyBody = .exec(value)
+            case .query(let value)?: self.anyBody = .query(value)
+            case .finalize(let value)?: self.anyBody = .finalize(value)
+            case .execSQL(let value)?: self.anyBody = .execSQL(value)
+            case .querySQL(let value)?: self.anyBody = .querySQL(value)
+            case .interrupt(let value)?: self.anyBody = .interrupt(value)
+            case .connect(let value)?: self.anyBody = .connect(value)
+            case .add(let value)?: self.anyBody = .add(value)
+            case .assign(let value)?: self.anyBody = .assign(value)
+            case .remove(let value)?: self.anyBody = .remove(value)
+            case .dump(let value)?: self.anyBody = .dump(value)
+            case .cluster(let value)?: self.anyBody = .cluster(value)
+            case .transfer(let value)?: self.anyBody = .transfer(value)
+            case .describe(let value)?: self.anyBody = .describe(value)
+            case .weight(let value)?: self.anyBody = .weight(value)
+            case .deleteDatabase(let value)?: self.anyBody = .deleteDatabase(value)
+            case nil: self.anyBody = nil
+            }
+        }
+    }
+
+    /// Asks a node for its state. Any node responds, even without a leader.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var status: StatusRequest? {
+        get { if case .status(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.status(newValue)
+            } else if case .status? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// Asks a node for the digests of its own databases. Any node responds.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var verify: VerifyRequest? {
+        get { if case .verify(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.verify(newValue)
+            } else if case .verify? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// Asks for the names of the databases. Any node responds, once it has applied all committed entries.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var listDatabases: ListDatabasesRequest? {
+        get { if case .listDatabases(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.listDatabases(newValue)
+            } else if case .listDatabases? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// Asks the leader to raise the version of the cluster. The request fails if a member does not respond, or is older
+    /// than the leader.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var raiseVersion: RaiseVersionRequest? {
+        get { if case .raiseVersion(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.raiseVersion(newValue)
+            } else if case .raiseVersion? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// Sends a piece of a SQLite file to import. Send the pieces to the leader, each after the response to the previous
+    /// one. The response to the last piece arrives when the import is committed.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var upload: UploadRequest? {
+        get { if case .upload(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.upload(newValue)
+            } else if case .upload? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// Asks the leader for the response to an exactly-once ExecRequest or ExecSQLRequest.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var resolve: ResolveRequest? {
+        get { if case .resolve(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.resolve(newValue)
+            } else if case .resolve? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// Asks the leader for the rows of an exactly-once QueryRequest or QuerySQLRequest.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var resolveRows: ResolveRowsRequest? {
+        get { if case .resolveRows(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.resolveRows(newValue)
+            } else if case .resolveRows? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// Closes the session's snapshot, and responds when a commit may have changed what the queries have read from it.
+    /// The request needs a session and READ_CONSISTENCY_STALE.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var awaitChange: AwaitChangeRequest? {
+        get { if case .awaitChange(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.awaitChange(newValue)
+            } else if case .awaitChange? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
     }
 }
 
@@ -303,31 +591,111 @@ extension Request.Body {
     /// The message.
     public var message: any RequestMessage {
         switch self {
-        case .cancel(let message): message
-        case .grant(let message): message
-        case .closeSession(let message): message
-        case .batch(let message): message
-        case .leader(let message): message
-        case .client(let message): message
-        case .heartbeat(let message): message
-        case .open(let message): message
-        case .prepare(let message): message
-        case .exec(let message): message
-        case .query(let message): message
-        case .finalize(let message): message
-        case .execSQL(let message): message
-        case .querySQL(let message): message
-        case .interrupt(let message): message
-        case .connect(let message): message
-        case .add(let message): message
-        case .assign(let message): message
-        case .remove(let message): message
-        case .dump(let message): message
-        case .cluster(let message): message
-        case .transfer(let message): message
-        case .describe(let message): message
-        case .weight(let message): message
-        case .deleteDatabase(let message): message
+        case .cancel(let value): value
+        case .grant(let value): value
+        case .closeSession(let value): value
+        case .batch(let value): value
+        case .leader(let value): value
+        case .client(let value): value
+        case .heartbeat(let value): value
+        case .open(let value): value
+        case .prepare(let value): value
+        case .exec(let value): value
+        case .query(let value): value
+        case .finalize(let value): value
+        case .execSQL(let value): value
+        case .querySQL(let value): value
+        case .interrupt(let value): value
+        case .connect(let value): value
+        case .add(let value): value
+        case .assign(let value): value
+        case .remove(let value): value
+        case .dump(let value): value
+        case .cluster(let value): value
+        case .transfer(let value): value
+        case .describe(let value): value
+        case .weight(let value): value
+        case .deleteDatabase(let value): value
+        }
+    }
+}
+
+extension Request.AnyBody {
+    /// The message.
+    package var message: any AnyRequestMessage {
+        switch self {
+        case .cancel(let value): value
+        case .grant(let value): value
+        case .closeSession(let value): value
+        case .batch(let value): value
+        case .leader(let value): value
+        case .client(let value): value
+        case .heartbeat(let value): value
+        case .open(let value): value
+        case .prepare(let value): value
+        case .exec(let value): value
+        case .query(let value): value
+        case .finalize(let value): value
+        case .execSQL(let value): value
+        case .querySQL(let value): value
+        case .interrupt(let value): value
+        case .connect(let value): value
+        case .add(let value): value
+        case .assign(let value): value
+        case .remove(let value): value
+        case .dump(let value): value
+        case .cluster(let value): value
+        case .transfer(let value): value
+        case .describe(let value): value
+        case .weight(let value): value
+        case .deleteDatabase(let value): value
+        case .status(let value): value
+        case .verify(let value): value
+        case .listDatabases(let value): value
+        case .raiseVersion(let value): value
+        case .upload(let value): value
+        case .resolve(let value): value
+        case .resolveRows(let value): value
+        case .awaitChange(let value): value
+        }
+    }
+
+    /// The right that the sender needs, and the database if the request names one.
+    package var need: (right: Right, database: String?) {
+        switch self {
+        case .cancel: (.connect, nil)
+        case .grant: (.connect, nil)
+        case .closeSession: (.connect, nil)
+        case .batch: (.connect, nil)
+        case .leader: (.connect, nil)
+        case .client: (.connect, nil)
+        case .heartbeat: (.connect, nil)
+        case .open(let value): (.read, value.name)
+        case .prepare: (.read, nil)
+        case .exec: (.read, nil)
+        case .query: (.read, nil)
+        case .finalize: (.read, nil)
+        case .execSQL: (.read, nil)
+        case .querySQL: (.read, nil)
+        case .interrupt: (.connect, nil)
+        case .connect: (.connect, nil)
+        case .add: (.administer, nil)
+        case .assign: (.administer, nil)
+        case .remove: (.administer, nil)
+        case .dump(let value): (.read, value.name)
+        case .cluster: (.observe, nil)
+        case .transfer: (.administer, nil)
+        case .describe: (.observe, nil)
+        case .weight: (.administer, nil)
+        case .deleteDatabase(let value): (.write, value.name)
+        case .status: (.observe, nil)
+        case .verify: (.administer, nil)
+        case .listDatabases: (.observe, nil)
+        case .raiseVersion: (.administer, nil)
+        case .upload(let value): (.write, value.piece.name)
+        case .resolve: (.write, nil)
+        case .resolveRows: (.write, nil)
+        case .awaitChange: (.read, nil)
         }
     }
 
@@ -335,31 +703,39 @@ extension Request.Body {
     @inlinable
     var protobufFieldSize: Int {
         switch self {
-        case .cancel(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .grant(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .closeSession(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .batch(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .leader(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .client(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .heartbeat(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .open(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .prepare(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .exec(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .query(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .finalize(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .execSQL(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .querySQL(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .interrupt(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .connect(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .add(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .assign(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .remove(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .dump(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .cluster(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .transfer(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .describe(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .weight(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .deleteDatabase(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
+        case .cancel(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .grant(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .closeSession(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .batch(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .leader(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .client(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .heartbeat(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .open(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .prepare(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .exec(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .query(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .finalize(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .execSQL(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .querySQL(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .interrupt(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .connect(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .add(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .assign(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .remove(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .dump(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .cluster(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .transfer(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .describe(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .weight(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .deleteDatabase(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .status(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .verify(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .listDatabases(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .raiseVersion(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .upload(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .resolve(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .resolveRows(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .awaitChange(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -367,31 +743,39 @@ extension Request.Body {
     @inlinable
     func encodeProtobufField(into writer: inout ProtobufWriter) {
         switch self {
-        case .cancel(let message): writer.message(message, key: Request.ProtobufKey.cancel)
-        case .grant(let message): writer.message(message, key: Request.ProtobufKey.grant)
-        case .closeSession(let message): writer.message(message, key: Request.ProtobufKey.closeSession)
-        case .batch(let message): writer.message(message, key: Request.ProtobufKey.batch)
-        case .leader(let message): writer.message(message, key: Request.ProtobufKey.leader)
-        case .client(let message): writer.message(message, key: Request.ProtobufKey.client)
-        case .heartbeat(let message): writer.message(message, key: Request.ProtobufKey.heartbeat)
-        case .open(let message): writer.message(message, key: Request.ProtobufKey.open)
-        case .prepare(let message): writer.message(message, key: Request.ProtobufKey.prepare)
-        case .exec(let message): writer.message(message, key: Request.ProtobufKey.exec)
-        case .query(let message): writer.message(message, key: Request.ProtobufKey.query)
-        case .finalize(let message): writer.message(message, key: Request.ProtobufKey.finalize)
-        case .execSQL(let message): writer.message(message, key: Request.ProtobufKey.execSQL)
-        case .querySQL(let message): writer.message(message, key: Request.ProtobufKey.querySQL)
-        case .interrupt(let message): writer.message(message, key: Request.ProtobufKey.interrupt)
-        case .connect(let message): writer.message(message, key: Request.ProtobufKey.connect)
-        case .add(let message): writer.message(message, key: Request.ProtobufKey.add)
-        case .assign(let message): writer.message(message, key: Request.ProtobufKey.assign)
-        case .remove(let message): writer.message(message, key: Request.ProtobufKey.remove)
-        case .dump(let message): writer.message(message, key: Request.ProtobufKey.dump)
-        case .cluster(let message): writer.message(message, key: Request.ProtobufKey.cluster)
-        case .transfer(let message): writer.message(message, key: Request.ProtobufKey.transfer)
-        case .describe(let message): writer.message(message, key: Request.ProtobufKey.describe)
-        case .weight(let message): writer.message(message, key: Request.ProtobufKey.weight)
-        case .deleteDatabase(let message): writer.message(message, key: Request.ProtobufKey.deleteDatabase)
+        case .cancel(let value): writer.message(value, key: Request.ProtobufKey.cancel)
+        case .grant(let value): writer.message(value, key: Request.ProtobufKey.grant)
+        case .closeSession(let value): writer.message(value, key: Request.ProtobufKey.closeSession)
+        case .batch(let value): writer.message(value, key: Request.ProtobufKey.batch)
+        case .leader(let value): writer.message(value, key: Request.ProtobufKey.leader)
+        case .client(let value): writer.message(value, key: Request.ProtobufKey.client)
+        case .heartbeat(let value): writer.message(value, key: Request.ProtobufKey.heartbeat)
+        case .open(let value): writer.message(value, key: Request.ProtobufKey.open)
+        case .prepare(let value): writer.message(value, key: Request.ProtobufKey.prepare)
+        case .exec(let value): writer.message(value, key: Request.ProtobufKey.exec)
+        case .query(let value): writer.message(value, key: Request.ProtobufKey.query)
+        case .finalize(let value): writer.message(value, key: Request.ProtobufKey.finalize)
+        case .execSQL(let value): writer.message(value, key: Request.ProtobufKey.execSQL)
+        case .querySQL(let value): writer.message(value, key: Request.ProtobufKey.querySQL)
+        case .interrupt(let value): writer.message(value, key: Request.ProtobufKey.interrupt)
+        case .connect(let value): writer.message(value, key: Request.ProtobufKey.connect)
+        case .add(let value): writer.message(value, key: Request.ProtobufKey.add)
+        case .assign(let value): writer.message(value, key: Request.ProtobufKey.assign)
+        case .remove(let value): writer.message(value, key: Request.ProtobufKey.remove)
+        case .dump(let value): writer.message(value, key: Request.ProtobufKey.dump)
+        case .cluster(let value): writer.message(value, key: Request.ProtobufKey.cluster)
+        case .transfer(let value): writer.message(value, key: Request.ProtobufKey.transfer)
+        case .describe(let value): writer.message(value, key: Request.ProtobufKey.describe)
+        case .weight(let value): writer.message(value, key: Request.ProtobufKey.weight)
+        case .deleteDatabase(let value): writer.message(value, key: Request.ProtobufKey.deleteDatabase)
+        case .status(let value): writer.message(value, key: Request.ProtobufKey.status)
+        case .verify(let value): writer.message(value, key: Request.ProtobufKey.verify)
+        case .listDatabases(let value): writer.message(value, key: Request.ProtobufKey.listDatabases)
+        case .raiseVersion(let value): writer.message(value, key: Request.ProtobufKey.raiseVersion)
+        case .upload(let value): writer.message(value, key: Request.ProtobufKey.upload)
+        case .resolve(let value): writer.message(value, key: Request.ProtobufKey.resolve)
+        case .resolveRows(let value): writer.message(value, key: Request.ProtobufKey.resolveRows)
+        case .awaitChange(let value): writer.message(value, key: Request.ProtobufKey.awaitChange)
         }
     }
 
@@ -400,31 +784,105 @@ extension Request.Body {
     @inlinable
     init?(protobuf reader: inout ProtobufReader, key: UInt32, after earlier: Self?) throws(WireError) {
         switch key {
-        case Request.ProtobufKey.cancel: self = .cancel(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.grant: self = .grant(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.closeSession: self = .closeSession(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.batch: self = .batch(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.leader: self = .leader(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.client: self = .client(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.heartbeat: self = .heartbeat(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.open: self = .open(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.prepare: self = .prepare(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.exec: self = .exec(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.query: self = .query(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.finalize: self = .finalize(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.execSQL: self = .execSQL(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.querySQL: self = .querySQL(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.interrupt: self = .interrupt(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.connect: self = .connect(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.add: self = .add(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.assign: self = .assign(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.remove: self = .remove(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.dump: self = .dump(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.cluster: self = .cluster(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.transfer: self = .transfer(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.describe: self = .describe(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.weight: self = .weight(try reader.nestedMessage(after: earlier?.message))
-        case Request.ProtobufKey.deleteDatabase: self = .deleteDatabase(try reader.nestedMessage(after: earlier?.message))
+        case Request.ProtobufKey.cancel:
+            let part: CancelRequest? = if case .cancel(let value)? = earlier { value } else { nil }
+            self = .cancel(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.grant:
+            let part: GrantRequest? = if case .grant(let value)? = earlier { value } else { nil }
+            self = .grant(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.closeSession:
+            let part: CloseSessionRequest? = if case .closeSession(let value)? = earlier { value } else { nil }
+            self = .closeSession(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.batch:
+            let part: BatchRequest? = if case .batch(let value)? = earlier { value } else { nil }
+            self = .batch(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.leader:
+            let part: LeaderRequest? = if case .leader(let value)? = earlier { value } else { nil }
+            self = .leader(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.client:
+            let part: ClientRequest? = if case .client(let value)? = earlier { value } else { nil }
+            self = .client(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.heartbeat:
+            let part: HeartbeatRequest? = if case .heartbeat(let value)? = earlier { value } else { nil }
+            self = .heartbeat(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.open:
+            let part: OpenRequest? = if case .open(let value)? = earlier { value } else { nil }
+            self = .open(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.prepare:
+            let part: PrepareRequest? = if case .prepare(let value)? = earlier { value } else { nil }
+            self = .prepare(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.exec:
+            let part: ExecRequest? = if case .exec(let value)? = earlier { value } else { nil }
+            self = .exec(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.query:
+            let part: QueryRequest? = if case .query(let value)? = earlier { value } else { nil }
+            self = .query(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.finalize:
+            let part: FinalizeRequest? = if case .finalize(let value)? = earlier { value } else { nil }
+            self = .finalize(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.execSQL:
+            let part: ExecSQLRequest? = if case .execSQL(let value)? = earlier { value } else { nil }
+            self = .execSQL(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.querySQL:
+            let part: QuerySQLRequest? = if case .querySQL(let value)? = earlier { value } else { nil }
+            self = .querySQL(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.interrupt:
+            let part: InterruptRequest? = if case .interrupt(let value)? = earlier { value } else { nil }
+            self = .interrupt(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.connect:
+            let part: ConnectRequest? = if case .connect(let value)? = earlier { value } else { nil }
+            self = .connect(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.add:
+            let part: AddRequest? = if case .add(let value)? = earlier { value } else { nil }
+            self = .add(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.assign:
+            let part: AssignRequest? = if case .assign(let value)? = earlier { value } else { nil }
+            self = .assign(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.remove:
+            let part: RemoveRequest? = if case .remove(let value)? = earlier { value } else { nil }
+            self = .remove(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.dump:
+            let part: DumpRequest? = if case .dump(let value)? = earlier { value } else { nil }
+            self = .dump(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.cluster:
+            let part: ClusterRequest? = if case .cluster(let value)? = earlier { value } else { nil }
+            self = .cluster(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.transfer:
+            let part: TransferRequest? = if case .transfer(let value)? = earlier { value } else { nil }
+            self = .transfer(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.describe:
+            let part: DescribeRequest? = if case .describe(let value)? = earlier { value } else { nil }
+            self = .describe(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.weight:
+            let part: WeightRequest? = if case .weight(let value)? = earlier { value } else { nil }
+            self = .weight(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.deleteDatabase:
+            let part: DeleteDatabaseRequest? = if case .deleteDatabase(let value)? = earlier { value } else { nil }
+            self = .deleteDatabase(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.status:
+            let part: StatusRequest? = if case .status(let value)? = earlier { value } else { nil }
+            self = .status(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.verify:
+            let part: VerifyRequest? = if case .verify(let value)? = earlier { value } else { nil }
+            self = .verify(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.listDatabases:
+            let part: ListDatabasesRequest? = if case .listDatabases(let value)? = earlier { value } else { nil }
+            self = .listDatabases(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.raiseVersion:
+            let part: RaiseVersionRequest? = if case .raiseVersion(let value)? = earlier { value } else { nil }
+            self = .raiseVersion(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.upload:
+            let part: UploadRequest? = if case .upload(let value)? = earlier { value } else { nil }
+            self = .upload(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.resolve:
+            let part: ResolveRequest? = if case .resolve(let value)? = earlier { value } else { nil }
+            self = .resolve(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.resolveRows:
+            let part: ResolveRowsRequest? = if case .resolveRows(let value)? = earlier { value } else { nil }
+            self = .resolveRows(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.awaitChange:
+            let part: AwaitChangeRequest? = if case .awaitChange(let value)? = earlier { value } else { nil }
+            self = .awaitChange(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

@@ -22,7 +22,7 @@ public struct RequestHeader: Hashable, Sendable {
     public var maximumStalenessMilliseconds: UInt64 = 0
     /// A `commit_index` from any node, or zero. The statement waits until this node has applied that entry, and fails
     /// with "not leader" after a second. An index that no node has sent only makes it wait for all committed entries.
-    /// This field requires `serves_local_reads`.
+    /// This field requires FEATURE_LOCAL_READS.
     public var minimumCommitIndex: UInt64 = 0
     /// For an exactly-once write: the number from the DatabaseResponse. Zero for all other requests.
     public var exactlyOnceSession: UInt64 = 0
@@ -33,8 +33,8 @@ public struct RequestHeader: Hashable, Sendable {
     public var inTransaction: Bool = false
     /// For a statement in session 0: its database, if that is not the one that session 0 has opened.
     public var database: String = ""
-    /// If this is not zero, the node runs nothing, and returns the response of an earlier exactly-once write. The value
-    /// is an `applied_index` that the client had received before it sent that write.
+    /// Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this
+    /// `after` and the exactly-once numbers of the envelope.
     public var resolveAfter: UInt64 = 0
     /// Ignored.
     public var exactlyOnceAcknowledged: UInt64 = 0
@@ -46,13 +46,17 @@ public struct RequestHeader: Hashable, Sendable {
     /// Asks for `commit_index` in the responses to a statement.
     public var wantsCommitIndex: Bool = false
     /// The query reads the session's snapshot, and opens one if the session has none. It needs a session,
-    /// READ_CONSISTENCY_STALE, and `serves_local_reads`.
+    /// READ_CONSISTENCY_STALE, and FEATURE_LOCAL_READS.
     public var holdsSnapshot: Bool = false
-    /// For ExecSQLRequest, under the same conditions: the node runs nothing, closes the session's snapshot, and
-    /// responds when a commit may have changed what the queries have read from it.
+    /// Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
     public var awaitsChange: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
-    public var kind: RequestKind?
+    @usableFromInline package var anyKind: AnyRequestKind?
+    /// The kind of the body, or `nil` if it is none of these kinds.
+    @inlinable public var kind: RequestKind? {
+        get { self.anyKind.flatMap { RequestKind(rawValue: $0.rawValue) } }
+        set { self.anyKind = newValue.flatMap { AnyRequestKind(rawValue: $0.rawValue) } }
+    }
     /// The position of the body in the bytes of the envelope.
     public var body = 0..<0
     /// Whether the field of the body occurs several times in a row. Protobuf merges such fields, but ``body`` is only
@@ -88,10 +92,10 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
             case Request.ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             default:
-                if let kind = RequestKind(protobufKey: key) {
+                if let kind = AnyRequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
-                    self.isBodySplit = self.kind == kind
-                    self.kind = kind
+                    self.isBodySplit = self.anyKind == kind
+                    self.anyKind = kind
                     self.body = (reader.offset - size)..<reader.offset
                 } else {
                     if (15...19).contains(key >> 3) { self.unknownCriticalField = key >> 3 }
@@ -104,6 +108,12 @@ public struct RequestHeader: Hashable, Sendable {
     /// Copies the fields of an envelope that is not encoded. ``body`` stays empty.
     @inlinable
     public init(_ envelope: Request, kind: RequestKind) {
+        self.init(envelope, anyKind: nil)
+        self.kind = kind
+    }
+
+    @inlinable
+    package init(_ envelope: Request, anyKind: AnyRequestKind?) {
         self.requestID = envelope.requestID
         self.sessionID = envelope.sessionID
         self.timeoutMilliseconds = envelope.timeoutMilliseconds
@@ -122,6 +132,6 @@ public struct RequestHeader: Hashable, Sendable {
         self.wantsCommitIndex = envelope.wantsCommitIndex
         self.holdsSnapshot = envelope.holdsSnapshot
         self.awaitsChange = envelope.awaitsChange
-        self.kind = kind
+        self.anyKind = anyKind
     }
 }

@@ -46,6 +46,55 @@ public struct Response: Hashable, Sendable {
         case metadata(MetadataResponse)
     }
 
+    /// All members of `body`.
+    @usableFromInline package enum AnyBody: Hashable, Sendable {
+        /// The next part of a result needs a GrantRequest. This is never the last response.
+        case blocked(BlockedResponse)
+        /// Reserved: the response to BatchRequest.
+        case batch(BatchResponse)
+        /// The request failed.
+        case failure(FailureResponse)
+        /// The leader of the cluster. If the leader is unknown, the ID is zero and the address is empty.
+        case server(ServerResponse)
+        /// The response to ClientRequest.
+        case welcome(WelcomeResponse)
+        /// The servers of the cluster. Revision 0 has no roles. The revision in the frame header is always 0, because
+        /// `format` in the request selects the actual revision.
+        case servers(ServersResponse)
+        /// The response to OpenRequest.
+        case database(DatabaseResponse)
+        /// The response to PrepareRequest.
+        case statement(StatementResponse)
+        /// The response to ExecRequest and ExecSQLRequest. Both values come from the SQLite connection, so a statement
+        /// that does not change them leaves the values of an earlier statement.
+        case result(ResultResponse)
+        /// A part of a query result. In the dqlite encoding, every part repeats the column names. In the protobuf
+        /// encoding, only the first part contains them.
+        ///
+        /// A row is never split, so it must fit into one message. The limit is 64 MiB, unless the node is configured
+        /// with a lower one. If a row is longer, the query fails with Failure 18, even if SQLite can store the row.
+        case rows(RowsResponse)
+        /// The request succeeded, and there is nothing to return.
+        case empty(EmptyResponse)
+        /// The response to DumpRequest. It contains two files: the database with all committed changes, and an empty
+        /// file with the name of the database's WAL.
+        ///
+        /// In the protobuf encoding, the response consists of several messages, which do not count toward `window`. All
+        /// envelopes except the last one set `more`. A file that is split continues in the next message under the same
+        /// name.
+        case files(FilesResponse)
+        /// The response to DescribeRequest.
+        case metadata(MetadataResponse)
+        /// The response to StatusRequest.
+        indirect case status(StatusResponse)
+        /// The response to VerifyRequest.
+        indirect case verify(VerifyResponse)
+        /// The response to ListDatabasesRequest.
+        indirect case listDatabases(ListDatabasesResponse)
+        /// The response to RaiseVersionRequest.
+        indirect case raiseVersion(RaiseVersionResponse)
+    }
+
     /// ID of the request. Zero in the FailureResponse that the node sends before it closes the connection because of a
     /// protocol error.
     public var requestID: UInt64
@@ -61,7 +110,7 @@ public struct Response: Hashable, Sendable {
     public var appliedIndex: UInt64 = 0
     /// The response itself. The fields 20 to 275 are responses that the dqlite encoding also contains. The field number
     /// is the number of the response in that encoding plus 20.
-    public var body: Body?
+    @usableFromInline package var anyBody: AnyBody?
 
     @inlinable
     public init(requestID: UInt64 = 0, commitIndex: UInt64 = 0, more: Bool = false, body: Body? = nil) {
@@ -86,7 +135,7 @@ extension Response: ProtobufMessage {
         if self.commitIndex != 0 { size &+= 1 &+ varintSize(self.commitIndex) }
         if self.more { size &+= 2 }
         if self.appliedIndex != 0 { size &+= 1 &+ varintSize(self.appliedIndex) }
-        if let body = self.body { size &+= body.protobufFieldSize }
+        size &+= self.anyBody?.protobufFieldSize ?? 0
         return size
     }
 
@@ -96,7 +145,7 @@ extension Response: ProtobufMessage {
         if self.commitIndex != 0 { writer.varint(self.commitIndex, key: ProtobufKey.commitIndex) }
         if self.more { writer.varint(1, key: ProtobufKey.more) }
         if self.appliedIndex != 0 { writer.varint(self.appliedIndex, key: ProtobufKey.appliedIndex) }
-        self.body?.encodeProtobufField(into: &writer)
+        self.anyBody?.encodeProtobufField(into: &writer)
     }
 
     @inlinable
@@ -109,8 +158,8 @@ extension Response: ProtobufMessage {
             case ProtobufKey.more: self.more = try reader.varint() != 0
             case ProtobufKey.appliedIndex: self.appliedIndex = try reader.varint()
             default:
-                if let body = try Body(protobuf: &reader, key: key, after: self.body) {
-                    self.body = body
+                if let member = try AnyBody(protobuf: &reader, key: key, after: self.anyBody) {
+                    self.anyBody = member
                 } else {
                     try reader.skip(key)
                 }
@@ -139,6 +188,116 @@ extension Response {
         @inlinable public static var empty: UInt32 { 226 }
         @inlinable public static var files: UInt32 { 234 }
         @inlinable public static var metadata: UInt32 { 242 }
+        @inlinable public static var status: UInt32 { 2402 }
+        @inlinable public static var verify: UInt32 { 2410 }
+        @inlinable public static var listDatabases: UInt32 { 2418 }
+        @inlinable public static var raiseVersion: UInt32 { 2426 }
+    }
+}
+
+extension Response {
+    /// The response itself. The fields 20 to 275 are responses that the dqlite encoding also contains. The field number
+    /// is the number of the response in that encoding plus 20.
+    ///
+    /// This is `nil` for a member that has a property of its own.
+    @inlinable
+    public var body: Body? {
+        get {
+            switch self.anyBody {
+            case .blocked(let value)?: .blocked(value)
+            case .batch(let value)?: .batch(value)
+            case .failure(let value)?: .failure(value)
+            case .server(let value)?: .server(value)
+            case .welcome(let value)?: .welcome(value)
+            case .servers(let value)?: .servers(value)
+            case .database(let value)?: .database(value)
+            case .statement(let value)?: .statement(value)
+            case .result(let value)?: .result(value)
+            case .rows(let value)?: .rows(value)
+            case .empty(let value)?: .empty(value)
+            case .files(let value)?: .files(value)
+            case .metadata(let value)?: .metadata(value)
+            default: nil
+            }
+        }
+        set {
+            switch newValue {
+            case .blocked(let value)?: self.anyBody = .blocked(value)
+            case .batch(let value)?: self.anyBody = .batch(value)
+            case .failure(let value)?: self.anyBody = .failure(value)
+            case .server(let value)?: self.anyBody = .server(value)
+            case .welcome(let value)?: self.anyBody = .welcome(value)
+            case .servers(let value)?: self.anyBody = .servers(value)
+            case .database(let value)?: self.anyBody = .database(value)
+            case .statement(let value)?: self.anyBody = .statement(value)
+            case .result(let value)?: self.anyBody = .result(value)
+            case .rows(let value)?: self.anyBody = .rows(value)
+            case .empty(let value)?: self.anyBody = .empty(value)
+            case .files(let value)?: self.anyBody = .files(value)
+            case .metadata(let value)?: self.anyBody = .metadata(value)
+            case nil: self.anyBody = nil
+            }
+        }
+    }
+
+    /// The response to StatusRequest.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var status: StatusResponse? {
+        get { if case .status(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.status(newValue)
+            } else if case .status? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// The response to VerifyRequest.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var verify: VerifyResponse? {
+        get { if case .verify(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.verify(newValue)
+            } else if case .verify? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// The response to ListDatabasesRequest.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var listDatabases: ListDatabasesResponse? {
+        get { if case .listDatabases(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.listDatabases(newValue)
+            } else if case .listDatabases? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// The response to RaiseVersionRequest.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var raiseVersion: RaiseVersionResponse? {
+        get { if case .raiseVersion(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.raiseVersion(newValue)
+            } else if case .raiseVersion? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
     }
 }
 
@@ -146,19 +305,44 @@ extension Response.Body {
     /// The message.
     public var message: any ResponseMessage {
         switch self {
-        case .blocked(let message): message
-        case .batch(let message): message
-        case .failure(let message): message
-        case .server(let message): message
-        case .welcome(let message): message
-        case .servers(let message): message
-        case .database(let message): message
-        case .statement(let message): message
-        case .result(let message): message
-        case .rows(let message): message
-        case .empty(let message): message
-        case .files(let message): message
-        case .metadata(let message): message
+        case .blocked(let value): value
+        case .batch(let value): value
+        case .failure(let value): value
+        case .server(let value): value
+        case .welcome(let value): value
+        case .servers(let value): value
+        case .database(let value): value
+        case .statement(let value): value
+        case .result(let value): value
+        case .rows(let value): value
+        case .empty(let value): value
+        case .files(let value): value
+        case .metadata(let value): value
+        }
+    }
+}
+
+extension Response.AnyBody {
+    /// The message.
+    package var message: any AnyResponseMessage {
+        switch self {
+        case .blocked(let value): value
+        case .batch(let value): value
+        case .failure(let value): value
+        case .server(let value): value
+        case .welcome(let value): value
+        case .servers(let value): value
+        case .database(let value): value
+        case .statement(let value): value
+        case .result(let value): value
+        case .rows(let value): value
+        case .empty(let value): value
+        case .files(let value): value
+        case .metadata(let value): value
+        case .status(let value): value
+        case .verify(let value): value
+        case .listDatabases(let value): value
+        case .raiseVersion(let value): value
         }
     }
 
@@ -166,19 +350,23 @@ extension Response.Body {
     @inlinable
     var protobufFieldSize: Int {
         switch self {
-        case .blocked(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .batch(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .failure(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .server(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .welcome(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .servers(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .database(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .statement(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .result(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .rows(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .empty(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .files(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .metadata(let message): 2 &+ lengthDelimitedSize(message.protobufEncodedSize)
+        case .blocked(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .batch(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .failure(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .server(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .welcome(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .servers(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .database(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .statement(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .result(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .rows(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .empty(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .files(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .metadata(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .status(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .verify(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .listDatabases(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .raiseVersion(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -186,19 +374,23 @@ extension Response.Body {
     @inlinable
     func encodeProtobufField(into writer: inout ProtobufWriter) {
         switch self {
-        case .blocked(let message): writer.message(message, key: Response.ProtobufKey.blocked)
-        case .batch(let message): writer.message(message, key: Response.ProtobufKey.batch)
-        case .failure(let message): writer.message(message, key: Response.ProtobufKey.failure)
-        case .server(let message): writer.message(message, key: Response.ProtobufKey.server)
-        case .welcome(let message): writer.message(message, key: Response.ProtobufKey.welcome)
-        case .servers(let message): writer.message(message, key: Response.ProtobufKey.servers)
-        case .database(let message): writer.message(message, key: Response.ProtobufKey.database)
-        case .statement(let message): writer.message(message, key: Response.ProtobufKey.statement)
-        case .result(let message): writer.message(message, key: Response.ProtobufKey.result)
-        case .rows(let message): writer.message(message, key: Response.ProtobufKey.rows)
-        case .empty(let message): writer.message(message, key: Response.ProtobufKey.empty)
-        case .files(let message): writer.message(message, key: Response.ProtobufKey.files)
-        case .metadata(let message): writer.message(message, key: Response.ProtobufKey.metadata)
+        case .blocked(let value): writer.message(value, key: Response.ProtobufKey.blocked)
+        case .batch(let value): writer.message(value, key: Response.ProtobufKey.batch)
+        case .failure(let value): writer.message(value, key: Response.ProtobufKey.failure)
+        case .server(let value): writer.message(value, key: Response.ProtobufKey.server)
+        case .welcome(let value): writer.message(value, key: Response.ProtobufKey.welcome)
+        case .servers(let value): writer.message(value, key: Response.ProtobufKey.servers)
+        case .database(let value): writer.message(value, key: Response.ProtobufKey.database)
+        case .statement(let value): writer.message(value, key: Response.ProtobufKey.statement)
+        case .result(let value): writer.message(value, key: Response.ProtobufKey.result)
+        case .rows(let value): writer.message(value, key: Response.ProtobufKey.rows)
+        case .empty(let value): writer.message(value, key: Response.ProtobufKey.empty)
+        case .files(let value): writer.message(value, key: Response.ProtobufKey.files)
+        case .metadata(let value): writer.message(value, key: Response.ProtobufKey.metadata)
+        case .status(let value): writer.message(value, key: Response.ProtobufKey.status)
+        case .verify(let value): writer.message(value, key: Response.ProtobufKey.verify)
+        case .listDatabases(let value): writer.message(value, key: Response.ProtobufKey.listDatabases)
+        case .raiseVersion(let value): writer.message(value, key: Response.ProtobufKey.raiseVersion)
         }
     }
 
@@ -207,19 +399,57 @@ extension Response.Body {
     @inlinable
     init?(protobuf reader: inout ProtobufReader, key: UInt32, after earlier: Self?) throws(WireError) {
         switch key {
-        case Response.ProtobufKey.blocked: self = .blocked(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.batch: self = .batch(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.failure: self = .failure(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.server: self = .server(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.welcome: self = .welcome(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.servers: self = .servers(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.database: self = .database(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.statement: self = .statement(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.result: self = .result(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.rows: self = .rows(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.empty: self = .empty(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.files: self = .files(try reader.nestedMessage(after: earlier?.message))
-        case Response.ProtobufKey.metadata: self = .metadata(try reader.nestedMessage(after: earlier?.message))
+        case Response.ProtobufKey.blocked:
+            let part: BlockedResponse? = if case .blocked(let value)? = earlier { value } else { nil }
+            self = .blocked(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.batch:
+            let part: BatchResponse? = if case .batch(let value)? = earlier { value } else { nil }
+            self = .batch(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.failure:
+            let part: FailureResponse? = if case .failure(let value)? = earlier { value } else { nil }
+            self = .failure(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.server:
+            let part: ServerResponse? = if case .server(let value)? = earlier { value } else { nil }
+            self = .server(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.welcome:
+            let part: WelcomeResponse? = if case .welcome(let value)? = earlier { value } else { nil }
+            self = .welcome(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.servers:
+            let part: ServersResponse? = if case .servers(let value)? = earlier { value } else { nil }
+            self = .servers(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.database:
+            let part: DatabaseResponse? = if case .database(let value)? = earlier { value } else { nil }
+            self = .database(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.statement:
+            let part: StatementResponse? = if case .statement(let value)? = earlier { value } else { nil }
+            self = .statement(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.result:
+            let part: ResultResponse? = if case .result(let value)? = earlier { value } else { nil }
+            self = .result(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.rows:
+            let part: RowsResponse? = if case .rows(let value)? = earlier { value } else { nil }
+            self = .rows(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.empty:
+            let part: EmptyResponse? = if case .empty(let value)? = earlier { value } else { nil }
+            self = .empty(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.files:
+            let part: FilesResponse? = if case .files(let value)? = earlier { value } else { nil }
+            self = .files(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.metadata:
+            let part: MetadataResponse? = if case .metadata(let value)? = earlier { value } else { nil }
+            self = .metadata(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.status:
+            let part: StatusResponse? = if case .status(let value)? = earlier { value } else { nil }
+            self = .status(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.verify:
+            let part: VerifyResponse? = if case .verify(let value)? = earlier { value } else { nil }
+            self = .verify(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.listDatabases:
+            let part: ListDatabasesResponse? = if case .listDatabases(let value)? = earlier { value } else { nil }
+            self = .listDatabases(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.raiseVersion:
+            let part: RaiseVersionResponse? = if case .raiseVersion(let value)? = earlier { value } else { nil }
+            self = .raiseVersion(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

@@ -18,7 +18,12 @@ public struct ResponseHeader: Hashable, Sendable {
     /// and exactly-once writes.
     public var appliedIndex: UInt64 = 0
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
-    public var kind: ResponseKind?
+    @usableFromInline package var anyKind: AnyResponseKind?
+    /// The kind of the body, or `nil` if it is none of these kinds.
+    @inlinable public var kind: ResponseKind? {
+        get { self.anyKind.flatMap { ResponseKind(rawValue: $0.rawValue) } }
+        set { self.anyKind = newValue.flatMap { AnyResponseKind(rawValue: $0.rawValue) } }
+    }
     /// The position of the body in the bytes of the envelope.
     public var body = 0..<0
     /// Whether the field of the body occurs several times in a row. Protobuf merges such fields, but ``body`` is only
@@ -36,10 +41,10 @@ public struct ResponseHeader: Hashable, Sendable {
             case Response.ProtobufKey.more: self.more = try reader.varint() != 0
             case Response.ProtobufKey.appliedIndex: self.appliedIndex = try reader.varint()
             default:
-                if let kind = ResponseKind(protobufKey: key) {
+                if let kind = AnyResponseKind(protobufKey: key) {
                     let size = try reader.bytes().count
-                    self.isBodySplit = self.kind == kind
-                    self.kind = kind
+                    self.isBodySplit = self.anyKind == kind
+                    self.anyKind = kind
                     self.body = (reader.offset - size)..<reader.offset
                 } else {
                     try reader.skip(key)

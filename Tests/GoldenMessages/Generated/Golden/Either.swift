@@ -12,8 +12,22 @@ public struct Either: Hashable, Sendable {
         case strings(Strings)
     }
 
+    /// All members of `left`.
+    @usableFromInline package enum AnyLeft: Hashable, Sendable {
+        /// A point.
+        case point(Point)
+        /// Text.
+        case strings(Strings)
+    }
+
     /// A oneof with one member.
     public enum RightSide: Hashable, Sendable {
+        /// Numbers.
+        case numbers(Numbers)
+    }
+
+    /// All members of `right_side`.
+    @usableFromInline package enum AnyRightSide: Hashable, Sendable {
         /// Numbers.
         case numbers(Numbers)
     }
@@ -21,9 +35,9 @@ public struct Either: Hashable, Sendable {
     /// A field outside the oneofs.
     public var values: [Little]
     /// A oneof with two members.
-    public var left: Left?
+    @usableFromInline package var anyLeft: AnyLeft?
     /// A oneof with one member.
-    public var rightSide: RightSide?
+    @usableFromInline package var anyRightSide: AnyRightSide?
 
     @inlinable
     public init(values: [Little] = [], left: Left? = nil, rightSide: RightSide? = nil) {
@@ -44,8 +58,8 @@ extension Either: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         for element in self.values { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
-        if let left = self.left { size &+= left.protobufFieldSize }
-        if let rightSide = self.rightSide { size &+= rightSide.protobufFieldSize }
+        size &+= self.anyLeft?.protobufFieldSize ?? 0
+        size &+= self.anyRightSide?.protobufFieldSize ?? 0
         return size
     }
 
@@ -55,8 +69,8 @@ extension Either: ProtobufMessage {
             writer.key(ProtobufKey.values)
             element.encodeProtobufWithLength(into: &writer)
         }
-        self.left?.encodeProtobufField(into: &writer)
-        self.rightSide?.encodeProtobufField(into: &writer)
+        self.anyLeft?.encodeProtobufField(into: &writer)
+        self.anyRightSide?.encodeProtobufField(into: &writer)
     }
 
     @inlinable
@@ -68,10 +82,10 @@ extension Either: ProtobufMessage {
                 reader.reserveCapacity(of: &self.values, key: key)
                 self.values.append(try reader.nestedMessage())
             default:
-                if let left = try Left(protobuf: &reader, key: key, after: self.left) {
-                    self.left = left
-                } else if let rightSide = try RightSide(protobuf: &reader, key: key, after: self.rightSide) {
-                    self.rightSide = rightSide
+                if let member = try AnyLeft(protobuf: &reader, key: key, after: self.anyLeft) {
+                    self.anyLeft = member
+                } else if let member = try AnyRightSide(protobuf: &reader, key: key, after: self.anyRightSide) {
+                    self.anyRightSide = member
                 } else {
                     try reader.skip(key)
                 }
@@ -90,21 +104,46 @@ extension Either {
     }
 }
 
+extension Either {
+    /// A oneof with two members.
+    ///
+    /// This is `nil` for a member that has a property of its own.
+    @inlinable
+    public var left: Left? {
+        get {
+            switch self.anyLeft {
+            case .point(let value)?: .point(value)
+            case .strings(let value)?: .strings(value)
+            default: nil
+            }
+        }
+        set {
+            switch newValue {
+            case .point(let value)?: self.anyLeft = .point(value)
+            case .strings(let value)?: self.anyLeft = .strings(value)
+            case nil: self.anyLeft = nil
+            }
+        }
+    }
+}
+
 extension Either.Left {
     /// The message.
     public var message: any ProtobufMessage {
         switch self {
-        case .point(let message): message
-        case .strings(let message): message
+        case .point(let value): value
+        case .strings(let value): value
         }
     }
+}
 
+extension Either.AnyLeft {
     /// The size of the field in bytes, including its key and length.
     @inlinable
     var protobufFieldSize: Int {
         switch self {
-        case .point(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
-        case .strings(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
+        case .point(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .strings(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -112,8 +151,8 @@ extension Either.Left {
     @inlinable
     func encodeProtobufField(into writer: inout ProtobufWriter) {
         switch self {
-        case .point(let message): writer.message(message, key: Either.ProtobufKey.point)
-        case .strings(let message): writer.message(message, key: Either.ProtobufKey.strings)
+        case .point(let value): writer.message(value, key: Either.ProtobufKey.point)
+        case .strings(let value): writer.message(value, key: Either.ProtobufKey.strings)
         }
     }
 
@@ -122,9 +161,34 @@ extension Either.Left {
     @inlinable
     init?(protobuf reader: inout ProtobufReader, key: UInt32, after earlier: Self?) throws(WireError) {
         switch key {
-        case Either.ProtobufKey.point: self = .point(try reader.nestedMessage(after: earlier?.message))
-        case Either.ProtobufKey.strings: self = .strings(try reader.nestedMessage(after: earlier?.message))
+        case Either.ProtobufKey.point:
+            let part: Point? = if case .point(let value)? = earlier { value } else { nil }
+            self = .point(try reader.nestedMessage(after: part))
+        case Either.ProtobufKey.strings:
+            let part: Strings? = if case .strings(let value)? = earlier { value } else { nil }
+            self = .strings(try reader.nestedMessage(after: part))
         default: return nil
+        }
+    }
+}
+
+extension Either {
+    /// A oneof with one member.
+    ///
+    /// This is `nil` for a member that has a property of its own.
+    @inlinable
+    public var rightSide: RightSide? {
+        get {
+            switch self.anyRightSide {
+            case .numbers(let value)?: .numbers(value)
+            default: nil
+            }
+        }
+        set {
+            switch newValue {
+            case .numbers(let value)?: self.anyRightSide = .numbers(value)
+            case nil: self.anyRightSide = nil
+            }
         }
     }
 }
@@ -133,15 +197,17 @@ extension Either.RightSide {
     /// The message.
     public var message: any ProtobufMessage {
         switch self {
-        case .numbers(let message): message
+        case .numbers(let value): value
         }
     }
+}
 
+extension Either.AnyRightSide {
     /// The size of the field in bytes, including its key and length.
     @inlinable
     var protobufFieldSize: Int {
         switch self {
-        case .numbers(let message): 1 &+ lengthDelimitedSize(message.protobufEncodedSize)
+        case .numbers(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -149,7 +215,7 @@ extension Either.RightSide {
     @inlinable
     func encodeProtobufField(into writer: inout ProtobufWriter) {
         switch self {
-        case .numbers(let message): writer.message(message, key: Either.ProtobufKey.numbers)
+        case .numbers(let value): writer.message(value, key: Either.ProtobufKey.numbers)
         }
     }
 
@@ -158,7 +224,9 @@ extension Either.RightSide {
     @inlinable
     init?(protobuf reader: inout ProtobufReader, key: UInt32, after earlier: Self?) throws(WireError) {
         switch key {
-        case Either.ProtobufKey.numbers: self = .numbers(try reader.nestedMessage(after: earlier?.message))
+        case Either.ProtobufKey.numbers:
+            let part: Numbers? = if case .numbers(let value)? = earlier { value } else { nil }
+            self = .numbers(try reader.nestedMessage(after: part))
         default: return nil
         }
     }
