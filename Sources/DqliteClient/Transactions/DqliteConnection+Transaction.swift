@@ -1,6 +1,7 @@
 import DqliteProtocol
 import Logging
 import NIOCore
+import Synchronization
 
 extension DqliteConnection {
     /// Runs `body` in a transaction. Commits the transaction if `body` returns, and rolls it back if `body` throws or
@@ -45,9 +46,8 @@ extension DqliteConnection {
                     + "or openSession()", file: file, line: line)
         }
         defer { self.transactionSlot.free() }
-        let interval = Int64(min(self.opened.heartbeatIntervalMilliseconds, 60_000))
-        if interval > 0 { self.link.heartbeats.begin(every: .milliseconds(max(10, interval))) }
-        defer { if interval > 0 { self.link.heartbeats.end() } }
+        if let interval = self.heartbeatInterval { self.link.heartbeats.begin(every: interval) }
+        defer { if self.heartbeatInterval != nil { self.link.heartbeats.end() } }
         do throws(DqliteError) {
             var options = options
             (options.write, options.beginsTransaction) = (nil, true)
@@ -90,6 +90,22 @@ extension DqliteConnection {
             throw self.commitError(error, state).at(file: file, line: line).within(state)
         }
         return result
+    }
+
+    /// The time between heartbeats, or `nil` if the node ignores them.
+    private var heartbeatInterval: TimeAmount? {
+        let milliseconds = Int64(min(self.opened.heartbeatIntervalMilliseconds, 60_000))
+        return milliseconds > 0 ? .milliseconds(max(10, milliseconds)) : nil
+    }
+
+    /// Starts heartbeats if a statement may begin a transaction. Responses do not say when that ends, so they continue.
+    func expectTransaction(in sql: String) {
+        guard self.sessionID != 0, !self.hasOwnHeartbeats.load(ordering: .relaxed),
+            let interval = self.heartbeatInterval,
+            SQLScanner.contains("BEGIN", in: sql) || SQLScanner.contains("SAVEPOINT", in: sql),
+            !self.hasOwnHeartbeats.exchange(true, ordering: .relaxed)
+        else { return }
+        self.link.heartbeats.begin(every: interval)
     }
 
     /// Returns the error to throw after the closure of a transaction has thrown `error`.
