@@ -12,12 +12,49 @@ static const int64_t default_options[DQLC_OPTION_COUNT] = {
     [DQLITE_CLIENT_BUSY_POLL_US] = 100,
 };
 
+const char *dqlite_client_version(void) {
+    return DQLITE_CLIENT_VERSION;
+}
+
+// Sets up the state that belongs to one process.
+static bool bind_to_process(dqlite_client *client) {
+    client->process = getpid();
+    client->random = (uint64_t)dqlc_now() ^ (uintptr_t)client ^ (uint64_t)client->process << 32;
+    int wake[2];
+    if (dqlc_socket_pair(wake) != 0) return false;
+    memcpy(client->wake, wake, sizeof wake);
+    return true;
+}
+
+static void close_wake(dqlite_client *client) {
+    for (int index = 0; index < 2; index++) {
+        if (client->wake[index] >= 0) close(client->wake[index]);
+        client->wake[index] = -1;
+    }
+}
+
+void dqlc_adopt(dqlite_client *client) {
+    if (!client->is_open || client->process == getpid()) return;
+    bool is_intact = dqlc_heartbeats_abandon(client);
+    if (client->link && is_intact) {
+        dqlc_stream_abandon(&client->link->stream);
+        dqlc_link_close(client->link);
+    } else if (client->link) {
+        // The memory of the connection is in an unknown state, so it cannot be freed.
+        close(client->link->stream.socket);
+    }
+    client->link = NULL;
+    close_wake(client);
+    // Without these sockets, an interrupt takes effect when the current wait ends.
+    bind_to_process(client);
+}
+
 int dqlite_client_open(const char *addresses, const char *database, dqlite_client **result) {
     dqlite_client *client = *result = calloc(1, sizeof *client);
     if (!client) return DQLITE_CLIENT_NO_RESOURCES;
     client->references = 1;
     client->wake[0] = client->wake[1] = -1;
-    client->random = (uint64_t)dqlc_now() ^ (uintptr_t)client ^ (uint64_t)getpid() << 32;
+    client->local_lag = -1;
     atomic_init(&client->is_interrupted, false);
     memcpy(client->options, default_options, sizeof default_options);
 
@@ -27,11 +64,9 @@ int dqlite_client_open(const char *addresses, const char *database, dqlite_clien
     if (!database || !*database) return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the database has no name");
     client->database = strdup(database);
     if (!client->database) return dqlc_fail_memory(&client->error);
-    int wake[2];
-    if (dqlc_socket_pair(wake) != 0) {
+    if (!bind_to_process(client)) {
         return dqlc_fail_errno(&client->error, DQLITE_CLIENT_NO_RESOURCES, "cannot create a socket", errno);
     }
-    memcpy(client->wake, wake, sizeof wake);
     client->is_open = true;
     return DQLITE_CLIENT_OK;
 }
@@ -39,10 +74,8 @@ int dqlite_client_open(const char *addresses, const char *database, dqlite_clien
 void dqlite_client_close(dqlite_client *client) {
     if (!client) return;
     dqlc_disconnect(client);
-    if (client->is_open) {
-        close(client->wake[0]);
-        close(client->wake[1]);
-    }
+    dqlc_heartbeats_stop(client);
+    close_wake(client);
     client->is_open = false;
     dqlc_release(client);
 }
@@ -55,8 +88,11 @@ void dqlc_release(dqlite_client *client) {
 }
 
 void dqlc_disconnect(dqlite_client *client) {
+    dqlc_lock(client);
+    if (client->link && client->local_lag >= 0) strcpy(client->avoided, client->link->address);
     dqlc_link_close(client->link);
     client->link = NULL;
+    dqlc_unlock(client);
 }
 
 int dqlc_enter(dqlite_client *client) {
@@ -64,13 +100,13 @@ int dqlc_enter(dqlite_client *client) {
     if (client->lacks_tls) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "dqlite_client_set_tls() has failed for this client");
     }
-    if (client->reader) {
-        return dqlc_fail(
-            &client->error, DQLITE_CLIENT_MISUSE,
-            "the rows of a statement are still being read; step to their end, or reset the statement");
-    }
+    int64_t deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS];
+    client->call.deadline = deadline;
+    int status = dqlc_receive_unread(client);
+    if (status != DQLITE_CLIENT_OK) return status;
+    dqlc_end_watch(client);
     atomic_store(&client->is_interrupted, false);
-    client->call = (struct dqlc_call){.deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS]};
+    client->call = (struct dqlc_call){.deadline = deadline};
     return DQLITE_CLIENT_OK;
 }
 
@@ -79,11 +115,13 @@ int dqlite_client_set_option(dqlite_client *client, int option, int64_t value) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "unknown option %d", option);
     }
     bool is_short = option == DQLITE_CLIENT_BUSY_POLL_US;
-    int minimum = is_short ? 0 : 1, maximum = is_short ? 1000 : INT32_MAX;
+    bool is_switch = option == DQLITE_CLIENT_HEARTBEATS || option == DQLITE_CLIENT_DECLARED_TYPES;
+    int minimum = is_short || is_switch ? 0 : 1, maximum = is_switch ? 1 : is_short ? 1000 : INT32_MAX;
     if (value < minimum || value > maximum) {
+        const char *unit = is_switch ? "" : is_short ? " microseconds" : " milliseconds";
         return dqlc_fail(
-            &client->error, DQLITE_CLIENT_MISUSE, "invalid value %lld for option %d: expected %d to %d %s",
-            (long long)value, option, minimum, maximum, is_short ? "microseconds" : "milliseconds");
+            &client->error, DQLITE_CLIENT_MISUSE, "invalid value %lld for option %d: expected %d to %d%s",
+            (long long)value, option, minimum, maximum, unit);
     }
     client->options[option] = value;
     return DQLITE_CLIENT_OK;
@@ -95,6 +133,7 @@ int dqlite_client_set_transport(
     if (!open || !read || !write || !close) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transport needs all four hooks");
     }
+    dqlc_adopt(client);
     if (client->link) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the client is connected; set the transport first");
     }

@@ -6,7 +6,6 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <pthread.h>
-#include <signal.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -52,12 +51,7 @@ static int start_lookup(struct dqlc_dial *dial, const struct dqlc_address *addre
     struct lookup *lookup = malloc(sizeof *lookup);
     if (lookup) {
         *lookup = (struct lookup){*address, {.socket = sockets[1]}};
-        // The program's signals must not arrive on this thread.
-        sigset_t all, previous;
-        sigfillset(&all);
-        pthread_sigmask(SIG_SETMASK, &all, &previous);
-        status = pthread_create(&thread, NULL, look_up, lookup);
-        pthread_sigmask(SIG_SETMASK, &previous, NULL);
+        status = dqlc_start_thread(&thread, look_up, lookup);
     }
     if (status == 0) {
         pthread_detach(thread);

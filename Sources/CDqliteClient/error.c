@@ -22,6 +22,7 @@ int dqlc_fail(struct dqlc_error *error, int code, const char *format, ...) {
     error->code = code;
     error->sqlite_code = 0;
     error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
+    error->is_mismatch = false;
     return code;
 }
 
@@ -46,8 +47,9 @@ int dqlc_fail_remotely(struct dqlc_error *error, const Dqlite__FailureResponse *
     } else if (failure->code == ABORT_ROLLBACK) {
         code = DQLITE_CLIENT_TRANSACTION_ENDED;
     }
-    // The code alone also stands for other malformed requests, such as SQL that is not UTF-8.
-    bool is_unknown = failure->code == MALFORMED && strstr(failure->message, "unrecognized request");
+    // Nodes up to 0.3.0 say this only in the message.
+    bool is_unknown =
+        failure->unknown_request || (failure->code == MALFORMED && strstr(failure->message, "unrecognized request"));
     const char *advice = is_unknown ? "; the node is older than this client, so upgrade it" : "";
     dqlc_fail(error, code, "%s%s", failure->message, advice);
     // A node uses the code 0 for SQL without a statement, but programs expect that 0 means success.
@@ -86,7 +88,7 @@ int dqlite_client_error_outcome(const dqlite_client *client) {
 }
 
 int dqlite_client_error_is_temporary(const dqlite_client *client) {
-    if (!client || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED) return 0;
+    if (!client || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED || client->error.is_mismatch) return 0;
     const struct dqlc_error *error = &client->error;
     return dqlc_is_about_leader(error) || error->code == DQLITE_CLIENT_NO_LEADER ||
            error->code == DQLITE_CLIENT_TRANSACTION_ENDED || (error->sqlite_code & 0xff) == DQLC_BUSY;

@@ -11,6 +11,7 @@ static int finish(dqlite_client *client) {
     } else if (client->call.is_committed) {
         error->outcome = DQLITE_CLIENT_COMMITTED;
     }
+    if (error->code == DQLITE_CLIENT_TRANSACTION_ENDED) client->is_rolled_back = true;
     if (dqlc_is_about_leader(error)) dqlc_disconnect(client);
     return error->code;
 }
@@ -34,16 +35,28 @@ static void fail_canceled(dqlite_client *client) {
 }
 
 int dqlc_send(dqlite_client *client, Dqlite__Request *request) {
+    struct dqlc_link *link = client->link;
     request->window = DQLC_WINDOW;
-    int status = dqlc_link_queue(client->link, request, &client->error);
+    if (request->sends_heartbeats && link->heartbeat_interval > 0) {
+        link->needs_heartbeats = true;
+        link->next_heartbeat = dqlc_now() + link->heartbeat_interval;
+    }
+    // An older node ignores the token, so it has to ask the leader.
+    if (!link->serves_local_reads) request->maximum_staleness_ms = 0;
+    if (request->holds_snapshot && !link->serves_local_reads) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_ERROR, "the node is too old for read-only transactions, so upgrade it");
+    }
+    int status = dqlc_link_queue(link, request, &client->error);
     client->call.request_id = request->request_id;
     client->call.window = DQLC_WINDOW;
     return status;
 }
 
-void dqlc_notify(dqlite_client *client, Dqlite__Request *request) {
+static void notify(dqlite_client *client, Dqlite__Request *request) {
     struct dqlc_error ignored;
     if (!client->link) return;
+    if (request->body_case == DQLITE__REQUEST__BODY_CLOSE_SESSION) client->link->needs_heartbeats = false;
     // A node that asks for grants but does not read them must not fill the memory.
     bool has_space = client->link->output.end - client->link->output.start < DQLC_MAXIMUM_ENVELOPE + DQLC_WINDOW;
     if (has_space && dqlc_link_queue(client->link, request, &ignored) == DQLITE_CLIENT_OK) {
@@ -54,11 +67,21 @@ void dqlc_notify(dqlite_client *client, Dqlite__Request *request) {
     }
 }
 
+void dqlc_notify(dqlite_client *client, Dqlite__Request *request) {
+    dqlc_lock(client);
+    notify(client, request);
+    dqlc_unlock(client);
+}
+
 void dqlc_cancel(dqlite_client *client, int code) {
     if (client->call.cancellation) return;
     client->call.cancellation = code;
+    dqlc_cancel_request(client, client->call.request_id);
+}
+
+void dqlc_cancel_request(dqlite_client *client, uint64_t request_id) {
     Dqlite__CancelRequest cancel = DQLITE__CANCEL_REQUEST__INIT;
-    cancel.request_id = client->call.request_id;
+    cancel.request_id = request_id;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.body_case = DQLITE__REQUEST__BODY_CANCEL;
     request.cancel = &cancel;
@@ -93,7 +116,13 @@ static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *
     if (client->call.cancellation && failure->code == DQLC_INTERRUPT) {
         int outcome = client->error.outcome;
         fail_canceled(client);
-        client->error.sqlite_code = DQLC_INTERRUPT;
+        bool is_busy = client->call.cancellation == DQLITE_CLIENT_TIMEOUT && failure->awaited_write_lock;
+        if (is_busy) {
+            dqlc_fail(
+                &client->error, DQLITE_CLIENT_ERROR,
+                "database is locked: other sessions were writing until the call timed out");
+        }
+        client->error.sqlite_code = is_busy ? DQLC_BUSY : DQLC_INTERRUPT;
         client->error.outcome = outcome;
     }
     return finish(client);
@@ -103,6 +132,7 @@ static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *
 static int handle(dqlite_client *client, const Dqlite__Response *response) {
     struct dqlc_call *call = &client->call;
     if (response->request_id != call->request_id) return DQLC_AGAIN;
+    if (response->commit_index > client->token) client->token = response->commit_index;
     if (response->body_case == DQLITE__RESPONSE__BODY_BLOCKED) {
         uint64_t size = response->blocked->bytes_needed;
         if (size > DQLC_MAXIMUM_ENVELOPE + 4) return dqlc_reject(client, "a part of a result exceeds 64 MiB");
@@ -130,7 +160,7 @@ static int handle(dqlite_client *client, const Dqlite__Response *response) {
     return finish(client);
 }
 
-int dqlc_receive(dqlite_client *client, Dqlite__Response **result) {
+static int receive(dqlite_client *client, Dqlite__Response **result) {
     struct dqlc_call *call = &client->call;
     int64_t liveness = client->options[DQLITE_CLIENT_LIVENESS_TIMEOUT_MS], check = dqlc_now() + liveness;
     bool has_pinged = false, is_stopping = false;
@@ -152,6 +182,7 @@ int dqlc_receive(dqlite_client *client, Dqlite__Response **result) {
             return abandon(client);
         }
 
+        int64_t until = dqlc_heartbeat(link);
         uint64_t progress = link->progress;
         Dqlite__Response *response;
         int status = dqlc_link_advance(link, &response, &client->error);
@@ -177,10 +208,18 @@ int dqlc_receive(dqlite_client *client, Dqlite__Response **result) {
             check = now + liveness;
             has_pinged = true;
         } else if (link->read_events) {
-            dqlc_wait_for_response(client, check < call->deadline ? check : call->deadline);
+            if (check < until) until = check;
+            dqlc_wait_for_response(client, until < call->deadline ? until : call->deadline);
             link->read_events = 0;
         }
     }
+}
+
+int dqlc_receive(dqlite_client *client, Dqlite__Response **result) {
+    dqlc_lock(client);
+    int status = receive(client, result);
+    dqlc_unlock(client);
+    return status;
 }
 
 void dqlc_check_connection(dqlite_client *client) {

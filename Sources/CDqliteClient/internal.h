@@ -8,11 +8,13 @@
 #define _DARWIN_C_SOURCE 1
 
 #include <poll.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/types.h>
 
 #include "dqlite-client.h"
 #include "dqlite/envelope.pb-c.h"
@@ -20,7 +22,7 @@
 enum {
     // An internal result: wait for the socket, then call the function again.
     DQLC_AGAIN = -1,
-    DQLC_OPTION_COUNT = DQLITE_CLIENT_BUSY_POLL_US + 1,
+    DQLC_OPTION_COUNT = DQLITE_CLIENT_DECLARED_TYPES + 1,
     DQLC_MAXIMUM_ENVELOPE = 64 << 20,
     // The number of bytes of a result that the node may send ahead.
     DQLC_WINDOW = 256 << 10,
@@ -41,6 +43,8 @@ struct dqlc_error {
     int code;
     int sqlite_code;
     int outcome;
+    // Whether the client and the node do not fit together, for example because of their certificates.
+    bool is_mismatch;
     char message[1024];
 };
 
@@ -106,7 +110,7 @@ struct dqlc_transport {
     dqlite_client_write_hook *write;
     dqlite_client_close_hook *close;
     // Only the library's own transport has these. They describe why a stream has failed, and free the context.
-    const char *(*problem)(const void *stream);
+    const char *(*problem)(const void *stream, bool *is_mismatch);
     void (*release)(void *context);
 };
 
@@ -124,7 +128,10 @@ int dqlc_socket_pair(int sockets[2]);
 int64_t dqlc_stream_read(struct dqlc_stream *stream, void *bytes, size_t size);
 int64_t dqlc_stream_write(struct dqlc_stream *stream, const void *bytes, size_t size);
 bool dqlc_stream_open(struct dqlc_stream *stream, const char *address);
+// Ends the connection, even if a child process has inherited the socket.
 void dqlc_stream_close(struct dqlc_stream *stream);
+// Closes this process's copy of a socket that belongs to its parent.
+void dqlc_stream_abandon(struct dqlc_stream *stream);
 
 // MARK: link.c
 
@@ -147,6 +154,12 @@ struct dqlc_link {
     // The last applied index in a response, and when it arrived.
     uint64_t applied_index;
     int64_t applied_time;
+    // The node reports these when it opens the database.
+    bool serves_local_reads, knows_resolve, knows_await_change;
+    int64_t heartbeat_interval;
+    // Whether a transaction needs heartbeats, and when the next one is due.
+    bool needs_heartbeats;
+    int64_t next_heartbeat;
     // The size of the last response, as it counts toward a window.
     size_t response_size;
     char address[DQLC_ADDRESS_SIZE];
@@ -175,9 +188,16 @@ struct dqlc_sql_traits {
     bool may_commit;
     // Whether the text is the COMMIT of dqlite_client_commit().
     bool ends_transaction;
+    // Whether the first statement is an INSERT, UPDATE, or DELETE, and whether it may have RETURNING.
+    bool changes_rows, may_return_rows;
+    // Whether one of the statements is BEGIN.
+    bool begins;
+    bool has_parameters;
 };
 
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql);
+// Stores a copy of each parameter's name in `names`, whose `count` elements must be NULL. Returns false without memory.
+bool dqlc_sql_name_parameters(const char *sql, char **names, size_t count);
 
 // MARK: client.c
 
@@ -198,6 +218,15 @@ struct dqlc_call {
     int cancellation;
 };
 
+// The wait of dqlite_client_await_change(). There is none if `session` is 0.
+struct dqlc_watch {
+    uint64_t session, request_id;
+    // The read that checks whether the member is still up to date, or 0 between two of them.
+    uint64_t probe_id;
+    // When the response to that read, or else the next read, is due.
+    int64_t due;
+};
+
 struct dqlite_client {
     char *database;
     struct dqlc_addresses seeds, members;
@@ -210,10 +239,26 @@ struct dqlite_client {
     // The connection to the leader, or NULL. If it is NULL in a transaction, the transaction is lost.
     struct dqlc_link *link;
     struct dqlc_call call;
-    // The statement whose rows the program is reading, or NULL.
-    dqlite_client_stmt *reader;
+    // The statement whose result has not arrived completely, or NULL.
+    dqlite_client_stmt *receiver;
+    // The first of the statements whose rows the program is reading, or NULL.
+    dqlite_client_stmt *readers;
     // The session of the open transaction, or 0.
     uint64_t transaction;
+    // Whether that transaction is a read-only snapshot, and whether the node has ended it.
+    bool is_snapshot, is_rolled_back;
+    // The maximum lag of local reads in milliseconds, or -1 if the client uses the leader.
+    int64_t local_lag;
+    // The highest commit index that local reads must include.
+    uint64_t token;
+    // The member that has last failed to serve local reads, or an empty string.
+    char avoided[DQLC_ADDRESS_SIZE];
+    struct dqlc_watch watch;
+    // The process that owns the sockets.
+    pid_t process;
+    // The thread for heartbeats, or NULL, and the number of dqlc_lock() calls without their dqlc_unlock().
+    struct dqlc_heartbeats *heartbeats;
+    int lock_depth;
     // Whether a statement of the program may have committed the open transaction.
     bool is_in_doubt;
     uint64_t last_session_id;
@@ -236,6 +281,22 @@ int dqlc_enter(dqlite_client *client);
 void dqlc_disconnect(dqlite_client *client);
 void dqlc_release(dqlite_client *client);
 
+// Drops what the child of a fork() must not share with its parent, if this is such a child.
+void dqlc_adopt(dqlite_client *client);
+
+// MARK: heartbeats.c
+
+// Every use of the connection is between these calls, which keep the thread away. They can be nested.
+void dqlc_lock(dqlite_client *client);
+void dqlc_unlock(dqlite_client *client);
+// Starts the thread, unless it runs.
+int dqlc_heartbeats_start(dqlite_client *client);
+void dqlc_heartbeats_stop(dqlite_client *client);
+// Forgets the thread of the parent process. Returns false if the fork() has interrupted its use of the connection.
+bool dqlc_heartbeats_abandon(dqlite_client *client);
+// Sends a heartbeat if one is due. Returns the time of the next one, or INT64_MAX.
+int64_t dqlc_heartbeat(struct dqlc_link *link);
+
 // MARK: wait.c
 
 // Returns the time of a monotonic clock in milliseconds.
@@ -245,6 +306,8 @@ void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int6
 // Like dqlc_wait() for the client's connection, but polls first if that is likely to pay. See
 // DQLITE_CLIENT_BUSY_POLL_US.
 void dqlc_wait_for_response(dqlite_client *client, int64_t until);
+// Starts a thread on which none of the program's signals arrive. Returns 0 or an errno value.
+int dqlc_start_thread(pthread_t *thread, void *(*run)(void *), void *argument);
 // Returns 50 to 100 percent of a duration.
 int64_t dqlc_jitter(dqlite_client *client, int64_t duration);
 // Returns the next pause. `*backoff` is 0 before the first one.
@@ -252,7 +315,7 @@ int64_t dqlc_backoff(dqlite_client *client, int64_t *backoff);
 
 // MARK: search.c
 
-// Connects to the leader and opens the database, before the deadline of the call.
+// Connects to the leader, or to a member for local reads, and opens the database, before the deadline of the call.
 int dqlc_search(dqlite_client *client);
 
 // MARK: exchange.c
@@ -265,6 +328,7 @@ int dqlc_receive(dqlite_client *client, Dqlite__Response **response);
 void dqlc_notify(dqlite_client *client, Dqlite__Request *request);
 // Asks the node to stop the call. `code` is the error that the call then returns.
 void dqlc_cancel(dqlite_client *client, int code);
+void dqlc_cancel_request(dqlite_client *client, uint64_t request_id);
 // Ends the call because of a response that violates the protocol.
 int dqlc_reject(dqlite_client *client, const char *problem);
 // Disconnects if the node has closed the idle connection.
@@ -282,8 +346,17 @@ int dqlc_run(
 
 // Ends a session without waiting for the node.
 void dqlc_close_session(dqlite_client *client, uint64_t session_id);
+// Resets the statements of the transaction whose rows are being read.
+void dqlc_reset_readers(dqlite_client *client);
 
-// MARK: statement.c and rows.c
+// MARK: local.c
+
+// Makes a request a local read, if the client or its transaction only reads. Fails if the request may write.
+int dqlc_localize(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits);
+// Ends the wait for a change, if there is one.
+void dqlc_end_watch(dqlite_client *client);
+
+// MARK: statement.c, rows.c, and columns.c
 
 struct dqlite_client_stmt {
     dqlite_client *client;
@@ -293,12 +366,22 @@ struct dqlite_client_stmt {
     Dqlite__Value *values;
     // Points to each value that is set, and is NULL for the others.
     Dqlite__Value **parameters;
-    size_t column_count;
-    ProtobufCBinaryData *columns;
-    // The part of the result that contains the current row, or NULL.
+    // The name of each parameter, or NULL.
+    char **names;
+    size_t column_count, type_count;
+    ProtobufCBinaryData *columns, *types;
+    // The part of the result that contains the current row, or NULL unless the program is reading rows.
     Dqlite__Response *part;
     // The index of the first value of the current row in this part.
     size_t position;
+    // The later parts that have arrived early, and the memory that they need.
+    struct dqlc_part *first_unread, *last_unread;
+    size_t unread_size;
+    // The error that follows these parts, or NULL.
+    struct dqlc_error *failure;
+    // The transaction in which the statement ran, or 0.
+    uint64_t transaction;
+    dqlite_client_stmt *next_reader;
 };
 
 // Fails unless the statement can run. Starts the call's time limit.
@@ -306,5 +389,7 @@ int dqlc_enter_statement(dqlite_client_stmt *stmt);
 void dqlc_free_columns(dqlite_client_stmt *stmt);
 // Resets a statement, and leaves the client's error unchanged.
 void dqlc_reset_quietly(dqlite_client_stmt *stmt);
+// Receives the rest of the result that is arriving, so that the connection is free for another request.
+int dqlc_receive_unread(dqlite_client *client);
 
 #endif

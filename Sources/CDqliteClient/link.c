@@ -4,6 +4,8 @@
 #include <unistd.h>
 
 enum { MAXIMUM_PREFIX = 4, READ_SIZE = 64 << 10, LARGEST_IDLE_BUFFER = 1 << 20 };
+// The failure with which a node rejects a connection without TLS.
+enum { NOT_AUTHORIZED = 23 };
 
 // Makes space for `size` more bytes.
 static bool reserve(struct dqlc_buffer *buffer, size_t size) {
@@ -153,6 +155,7 @@ static int decode(struct dqlc_link *link, Dqlite__Response **response, struct dq
     }
     if (decoded->request_id == 0 && decoded->body_case == DQLITE__RESPONSE__BODY_FAILURE) {
         dqlc_fail(error, DQLITE_CLIENT_PROTOCOL_ERROR, "the node ended the connection: %s", decoded->failure->message);
+        error->is_mismatch = decoded->failure->code == NOT_AUTHORIZED;
     } else {
         dqlc_fail(error, DQLITE_CLIENT_PROTOCOL_ERROR, "a response belongs to no request");
     }
@@ -183,10 +186,12 @@ int dqlc_link_advance(struct dqlc_link *link, Dqlite__Response **response, struc
     }
     if (link->read_events && is_writable) return DQLC_AGAIN;
     const struct dqlc_stream *stream = &link->stream;
-    const char *problem = stream->transport->problem ? stream->transport->problem(stream->stream) : "";
-    if (*problem) return dqlc_fail(error, DQLITE_CLIENT_CONNECTION_LOST, "%s", problem);
-    return dqlc_fail(
-        error, DQLITE_CLIENT_CONNECTION_LOST, count == 0 ? "the node closed the connection" : "the connection broke");
+    bool is_mismatch = false;
+    const char *problem = stream->transport->problem ? stream->transport->problem(stream->stream, &is_mismatch) : "";
+    if (!*problem) problem = count == 0 ? "the node closed the connection" : "the connection broke";
+    dqlc_fail(error, DQLITE_CLIENT_CONNECTION_LOST, "%s", problem);
+    error->is_mismatch = is_mismatch;
+    return error->code;
 }
 
 struct pollfd dqlc_link_pollfd(const struct dqlc_link *link) {

@@ -16,7 +16,7 @@ struct origin {
 static bool may_repeat(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     // The transaction has ended with its leader, so only the program can run it again.
-    if (client->transaction || client->call.cancellation) return false;
+    if (client->transaction || client->call.cancellation || error->is_mismatch) return false;
     if (!dqlc_is_about_leader(error) && (error->sqlite_code & 0xff) != DQLC_BUSY) return false;
     return client->call.is_idempotent || error->outcome == DQLITE_CLIENT_NOT_COMMITTED;
 }
@@ -96,21 +96,43 @@ attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, 
     return exchange(client, request, response);
 }
 
+static int ask_for_receipt(
+    dqlite_client *client, const Dqlite__Request *write, struct origin origin, Dqlite__Response **response) {
+    Dqlite__ResolveRequest resolve = DQLITE__RESOLVE_REQUEST__INIT;
+    resolve.session = write->exactly_once_session;
+    resolve.sequence = write->exactly_once_sequence;
+    resolve.after = origin.floor;
+    Dqlite__ResolveRowsRequest resolve_rows = DQLITE__RESOLVE_ROWS_REQUEST__INIT;
+    resolve_rows.write = &resolve;
+    Dqlite__Request request = *write;
+    request.session_id = 0;
+    request.in_transaction = request.sends_heartbeats = false;
+    if (!client->link->knows_resolve) {
+        request.resolve_after = origin.floor > 0 ? origin.floor : 1;
+        return exchange(client, &request, response);
+    }
+    request.exactly_once_session = request.exactly_once_sequence = 0;
+    if (client->call.expected == DQLITE__RESPONSE__BODY_ROWS) {
+        request.body_case = DQLITE__REQUEST__BODY_RESOLVE_ROWS;
+        request.resolve_rows = &resolve_rows;
+    } else {
+        request.body_case = DQLITE__REQUEST__BODY_RESOLVE;
+        request.resolve = &resolve;
+    }
+    return exchange(client, &request, response);
+}
+
 // Asks the leader for the response of a write that has just failed. If there is none, the client's error remains, with
 // the outcome "not committed" if that is certain.
 static int
 resolve(dqlite_client *client, const Dqlite__Request *write, struct origin origin, Dqlite__Response **response) {
     struct dqlc_error loss = client->error;
-    Dqlite__Request request = *write;
-    request.session_id = 0;
-    request.in_transaction = false;
-    request.resolve_after = origin.floor > 0 ? origin.floor : 1;
     // Asking ends the exactly-once session of the write's connection.
     dqlc_disconnect(client);
     for (int64_t backoff = 0; dqlc_now() < client->call.deadline;) {
         int status = client->link ? DQLITE_CLIENT_OK : dqlc_search(client);
         if (status != DQLITE_CLIENT_OK || client->link->cluster != origin.cluster) break;
-        status = exchange(client, &request, response);
+        status = ask_for_receipt(client, write, origin, response);
         if (status == DQLITE_CLIENT_OK) return status;
         const struct dqlc_error *error = &client->error;
         if (error->sqlite_code == NO_RECEIPT) {
@@ -124,17 +146,8 @@ resolve(dqlite_client *client, const Dqlite__Request *write, struct origin origi
     return loss.code;
 }
 
-int dqlc_run(
-    dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response__BodyCase expected,
-    Dqlite__Response **response) {
-    client->call.is_idempotent = traits.only_reads;
-    client->call.may_commit = traits.may_commit;
-    client->call.ends_transaction = traits.ends_transaction;
-    client->call.expected = expected;
-    if (client->transaction) {
-        request->session_id = client->transaction;
-        request->in_transaction = true;
-    }
+static int
+repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response **response) {
     for (int64_t backoff = 0;;) {
         struct origin origin = {0};
         int status = attempt(client, request, &origin, response);
@@ -157,9 +170,57 @@ int dqlc_run(
     }
 }
 
+// SQLite rolls back the transaction after some errors, which their codes do not tell. The next request does.
+static void check_transaction(dqlite_client *client) {
+    struct dqlc_error error = client->error;
+    Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
+    exec.sql = "SELECT 1";
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.session_id = client->transaction;
+    request.in_transaction = true;
+    request.sends_heartbeats = client->link->needs_heartbeats;
+    request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
+    request.exec_sql = &exec;
+    // An interrupt was meant for the statement that has failed.
+    atomic_store(&client->is_interrupted, false);
+    int64_t deadline = dqlc_now() + client->options[DQLITE_CLIENT_PROBE_TIMEOUT_MS];
+    if (client->call.deadline > deadline || client->call.cancellation) deadline = client->call.deadline;
+    client->call =
+        (struct dqlc_call){.is_idempotent = true, .expected = DQLITE__RESPONSE__BODY_RESULT, .deadline = deadline};
+    Dqlite__Response *response;
+    if (exchange(client, &request, &response) == DQLITE_CLIENT_OK) dqlc_response_free(response);
+    client->error = error;
+}
+
+int dqlc_run(
+    dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response__BodyCase expected,
+    Dqlite__Response **response) {
+    client->call.is_idempotent = traits.only_reads;
+    client->call.may_commit = traits.may_commit;
+    client->call.ends_transaction = traits.ends_transaction;
+    client->call.expected = expected;
+    request->wants_commit_index = expected == DQLITE__RESPONSE__BODY_RESULT || expected == DQLITE__RESPONSE__BODY_ROWS;
+    if (client->transaction) {
+        request->session_id = client->transaction;
+        request->in_transaction = !client->is_snapshot;
+    }
+    int status = dqlc_localize(client, request, traits);
+    if (status != DQLITE_CLIENT_OK) return status;
+    dqlc_lock(client);
+    if (request->in_transaction) request->sends_heartbeats = client->link && client->link->needs_heartbeats;
+    status = repeat(client, request, traits, response);
+    bool has_failed = status != DQLITE_CLIENT_OK && client->error.sqlite_code != 0 && !client->is_rolled_back;
+    if (has_failed && request->in_transaction && !traits.ends_transaction && client->link) check_transaction(client);
+    dqlc_unlock(client);
+    return status;
+}
+
 int dqlite_client_connect(dqlite_client *client) {
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
+    dqlc_lock(client);
     dqlc_check_connection(client);
-    return ensure_connection(client);
+    status = ensure_connection(client);
+    dqlc_unlock(client);
+    return status;
 }

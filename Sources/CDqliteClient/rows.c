@@ -1,25 +1,56 @@
 // Reads a result, one part at a time.
+//
+// Only one result arrives at a time. If another call needs the connection, the remaining parts wait in memory.
 #include "internal.h"
 
+// The memory for the parts of one result that wait, and the memory that a decoded value needs beside its bytes.
+enum { MAXIMUM_UNREAD = 64 << 20, VALUE_OVERHEAD = 96 };
+
+struct dqlc_part {
+    Dqlite__Response *response;
+    size_t size;
+    struct dqlc_part *next;
+};
+
+static void free_strings(ProtobufCBinaryData **strings, size_t *count) {
+    for (size_t index = 0; index < *count; index++) free((*strings)[index].data);
+    free(*strings);
+    *strings = NULL;
+    *count = 0;
+}
+
 void dqlc_free_columns(dqlite_client_stmt *stmt) {
-    for (size_t index = 0; index < stmt->column_count; index++) free(stmt->columns[index].data);
-    free(stmt->columns);
-    stmt->columns = NULL;
-    stmt->column_count = 0;
+    free_strings(&stmt->columns, &stmt->column_count);
+    free_strings(&stmt->types, &stmt->type_count);
+}
+
+static Dqlite__Response *take_unread(dqlite_client_stmt *stmt) {
+    struct dqlc_part *first = stmt->first_unread;
+    Dqlite__Response *response = first->response;
+    stmt->first_unread = first->next;
+    stmt->unread_size -= first->size;
+    free(first);
+    return response;
 }
 
 // Ends the result, and returns `status`.
 static int end(dqlite_client_stmt *stmt, int status) {
+    dqlite_client *client = stmt->client;
     dqlc_response_free(stmt->part);
     stmt->part = NULL;
-    stmt->client->reader = NULL;
+    while (stmt->first_unread) dqlc_response_free(take_unread(stmt));
+    free(stmt->failure);
+    stmt->failure = NULL;
+    if (client->receiver == stmt) client->receiver = NULL;
+    dqlite_client_stmt **link = &client->readers;
+    while (*link && *link != stmt) link = &(*link)->next_reader;
+    if (*link) *link = stmt->next_reader;
     return status;
 }
 
-// Makes the first row of a new part the current row.
-static int check_part(dqlite_client_stmt *stmt) {
-    const Dqlite__RowsResponse *rows = stmt->part->rows;
-    stmt->position = 0;
+// Checks a part that has arrived, and notes whether it is the last one.
+static int check_part(dqlite_client_stmt *stmt, const Dqlite__RowsResponse *rows) {
+    stmt->client->receiver = rows->more ? stmt : NULL;
     if (stmt->column_count == 0 ? rows->n_values > 0 : rows->n_values % stmt->column_count != 0) {
         return dqlc_reject(stmt->client, "a part of a result ends inside a row");
     }
@@ -34,31 +65,88 @@ static int check_part(dqlite_client_stmt *stmt) {
 }
 
 static int start(dqlite_client_stmt *stmt) {
+    dqlite_client *client = stmt->client;
     dqlc_free_columns(stmt);
     Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
     query.sql = stmt->sql;
     query.n_parameters = stmt->parameter_count;
     query.parameters = stmt->parameters;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.wants_declared_types = client->options[DQLITE_CLIENT_DECLARED_TYPES] != 0;
     request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
     request.query_sql = &query;
-    int status = dqlc_run(stmt->client, &request, stmt->traits, DQLITE__RESPONSE__BODY_ROWS, &stmt->part);
+    int status = dqlc_run(client, &request, stmt->traits, DQLITE__RESPONSE__BODY_ROWS, &stmt->part);
     if (status != DQLITE_CLIENT_OK) return status;
-    // Only the first part contains the names, so take them out of it.
+    // A result with rows has no counts, and those of an earlier statement would mislead.
+    if (stmt->traits.changes_rows) {
+        client->changes = -1;
+        client->last_insert_rowid = 0;
+    }
+    // Only the first part contains the names and the types, so take them out of it.
     Dqlite__RowsResponse *rows = stmt->part->rows;
     stmt->column_count = rows->n_columns;
     stmt->columns = rows->columns;
-    rows->n_columns = 0;
-    rows->columns = NULL;
-    stmt->client->reader = stmt;
-    return check_part(stmt);
+    stmt->type_count = rows->n_declared_types;
+    stmt->types = rows->declared_types;
+    rows->n_columns = rows->n_declared_types = 0;
+    rows->columns = rows->declared_types = NULL;
+    stmt->position = 0;
+    stmt->transaction = client->transaction;
+    stmt->next_reader = client->readers;
+    client->readers = stmt;
+    return check_part(stmt, rows);
+}
+
+// Receives the next part. `*part` is NULL if none has arrived.
+static int receive_part(dqlite_client_stmt *stmt, Dqlite__Response **part) {
+    *part = NULL;
+    int status = dqlc_receive(stmt->client, part);
+    return status == DQLITE_CLIENT_OK ? check_part(stmt, (*part)->rows) : status;
 }
 
 static int next_part(dqlite_client_stmt *stmt) {
     dqlc_response_free(stmt->part);
-    stmt->part = NULL;
-    int status = dqlc_receive(stmt->client, &stmt->part);
-    return status == DQLITE_CLIENT_OK ? check_part(stmt) : status;
+    stmt->part = stmt->first_unread ? take_unread(stmt) : NULL;
+    stmt->position = 0;
+    if (stmt->part) return DQLITE_CLIENT_OK;
+    if (stmt->client->receiver == stmt) return receive_part(stmt, &stmt->part);
+    stmt->client->error = *stmt->failure;
+    return stmt->failure->code;
+}
+
+// Returns the memory of a part.
+static size_t size_of(const Dqlite__RowsResponse *rows) {
+    return dqlite__rows_response__get_packed_size(rows) + (rows->n_values + 1) * VALUE_OVERHEAD;
+}
+
+int dqlc_receive_unread(dqlite_client *client) {
+    dqlite_client_stmt *stmt = client->receiver;
+    if (!stmt) return DQLITE_CLIENT_OK;
+    if (!stmt->failure && !(stmt->failure = malloc(sizeof *stmt->failure))) return dqlc_fail_memory(&client->error);
+    while (client->receiver) {
+        if (stmt->unread_size > MAXIMUM_UNREAD) {
+            return dqlc_fail(
+                &client->error, DQLITE_CLIENT_TOO_BIG,
+                "the unread rows of another statement need more than 64 MiB; step through them, or reset it");
+        }
+        struct dqlc_part *part = calloc(1, sizeof *part);
+        if (!part) return dqlc_fail_memory(&client->error);
+        if (receive_part(stmt, &part->response) != DQLITE_CLIENT_OK) {
+            // The error belongs to the statement that was read.
+            *stmt->failure = client->error;
+            client->receiver = NULL;
+            dqlc_response_free(part->response);
+            free(part);
+            if (!client->call.cancellation) break;
+            // The new call has used up its time, or is interrupted too.
+            client->error.outcome = DQLITE_CLIENT_NOT_COMMITTED;
+            return client->error.code;
+        }
+        stmt->unread_size += part->size = size_of(part->response->rows);
+        *(stmt->first_unread ? &stmt->last_unread->next : &stmt->first_unread) = part;
+        stmt->last_unread = part;
+    }
+    return DQLITE_CLIENT_OK;
 }
 
 static void restart_deadline(dqlite_client *client) {
@@ -68,7 +156,11 @@ static void restart_deadline(dqlite_client *client) {
 int dqlite_client_step(dqlite_client_stmt *stmt) {
     dqlite_client *client = stmt->client;
     int status = DQLITE_CLIENT_OK;
-    if (client->reader != stmt) {
+    if (stmt->traits.changes_rows && !stmt->traits.may_return_rows) {
+        // Only the response to this request has the counts.
+        status = dqlite_client_execute(stmt);
+        return status == DQLITE_CLIENT_OK ? DQLITE_CLIENT_DONE : status;
+    } else if (!stmt->part) {
         status = dqlc_enter_statement(stmt);
         if (status != DQLITE_CLIENT_OK) return status;
         status = start(stmt);
@@ -77,7 +169,10 @@ int dqlite_client_step(dqlite_client_stmt *stmt) {
     } else {
         stmt->position += stmt->column_count;
         // Skip the buffered rows after an interrupt. Waiting for the next part then cancels the request.
-        if (stmt->part->rows->more && atomic_load(&client->is_interrupted)) stmt->position = stmt->part->rows->n_values;
+        if (client->receiver == stmt && atomic_load(&client->is_interrupted)) {
+            while (stmt->first_unread) dqlc_response_free(take_unread(stmt));
+            stmt->position = stmt->part->rows->n_values;
+        }
         if (stmt->position == stmt->part->rows->n_values) restart_deadline(client);
     }
     while (status == DQLITE_CLIENT_OK && stmt->position == stmt->part->rows->n_values) {
@@ -88,11 +183,12 @@ int dqlite_client_step(dqlite_client_stmt *stmt) {
 
 int dqlite_client_reset(dqlite_client_stmt *stmt) {
     dqlite_client *client = stmt->client;
-    if (client->reader != stmt) return DQLITE_CLIENT_OK;
-    if (!stmt->part->rows->more || !client->is_open) return end(stmt, DQLITE_CLIENT_OK);
-    restart_deadline(client);
-    // Interrupting a write would roll back its transaction.
-    if (stmt->traits.only_reads) dqlc_cancel(client, DQLITE_CLIENT_INTERRUPTED);
+    if (!stmt->part || !client->is_open) return end(stmt, DQLITE_CLIENT_OK);
+    if (client->receiver == stmt) {
+        restart_deadline(client);
+        // Interrupting a write would roll back its transaction.
+        if (stmt->traits.only_reads) dqlc_cancel(client, DQLITE_CLIENT_INTERRUPTED);
+    }
     int status = DQLITE_CLIENT_OK;
     while (status == DQLITE_CLIENT_OK && stmt->part->rows->more) status = next_part(stmt);
     // However a read ends, the program has what it asked for. If a transaction was lost, its next call fails.
@@ -103,62 +199,4 @@ void dqlc_reset_quietly(dqlite_client_stmt *stmt) {
     struct dqlc_error error = stmt->client->error;
     dqlite_client_reset(stmt);
     stmt->client->error = error;
-}
-
-int dqlite_client_column_count(const dqlite_client_stmt *stmt) {
-    return (int)stmt->column_count;
-}
-
-static const char *string_of(const ProtobufCBinaryData *bytes) {
-    return bytes->len > 0 ? (const char *)bytes->data : "";
-}
-
-const char *dqlite_client_column_name(const dqlite_client_stmt *stmt, int column) {
-    return column >= 0 && (size_t)column < stmt->column_count ? string_of(&stmt->columns[column]) : NULL;
-}
-
-static const Dqlite__Value *value_of(const dqlite_client_stmt *stmt, int column) {
-    static const Dqlite__Value null = DQLITE__VALUE__INIT;
-    if (!stmt->part || column < 0 || (size_t)column >= stmt->column_count) return &null;
-    return stmt->part->rows->values[stmt->position + (size_t)column];
-}
-
-int dqlite_client_column_type(const dqlite_client_stmt *stmt, int column) {
-    // The protocol also numbers the types as SQLite does.
-    Dqlite__Value__KindCase kind = value_of(stmt, column)->kind_case;
-    return kind == DQLITE__VALUE__KIND__NOT_SET ? DQLITE_CLIENT_NULL : (int)kind;
-}
-
-int64_t dqlite_client_column_int64(const dqlite_client_stmt *stmt, int column) {
-    const Dqlite__Value *value = value_of(stmt, column);
-    if (value->kind_case == DQLITE__VALUE__KIND_INTEGER) return value->integer;
-    if (value->kind_case != DQLITE__VALUE__KIND_REAL) return 0;
-    if (value->real > -0x1p63 && value->real < 0x1p63) return (int64_t)value->real;
-    return value->real > 0 ? INT64_MAX : value->real < 0 ? INT64_MIN : 0;
-}
-
-double dqlite_client_column_double(const dqlite_client_stmt *stmt, int column) {
-    const Dqlite__Value *value = value_of(stmt, column);
-    if (value->kind_case == DQLITE__VALUE__KIND_INTEGER) return (double)value->integer;
-    return value->kind_case == DQLITE__VALUE__KIND_REAL ? value->real : 0;
-}
-
-static const ProtobufCBinaryData *bytes_of(const dqlite_client_stmt *stmt, int column) {
-    const Dqlite__Value *value = value_of(stmt, column);
-    if (value->kind_case == DQLITE__VALUE__KIND_TEXT) return &value->text;
-    return value->kind_case == DQLITE__VALUE__KIND_BLOB ? &value->blob : NULL;
-}
-
-const char *dqlite_client_column_text(const dqlite_client_stmt *stmt, int column) {
-    const ProtobufCBinaryData *bytes = bytes_of(stmt, column);
-    return bytes ? string_of(bytes) : NULL;
-}
-
-const void *dqlite_client_column_blob(const dqlite_client_stmt *stmt, int column) {
-    return dqlite_client_column_text(stmt, column);
-}
-
-int64_t dqlite_client_column_size(const dqlite_client_stmt *stmt, int column) {
-    const ProtobufCBinaryData *bytes = bytes_of(stmt, column);
-    return bytes ? (int64_t)bytes->len : 0;
 }

@@ -1,6 +1,7 @@
 // Finds the leader. The search asks all known addresses concurrently, so a silent node does not delay it.
 //
 // A node is the leader if it opens the database. Unlike a comparison of addresses, this also works through a proxy.
+// For local reads, every member opens it.
 #include "internal.h"
 
 #include <unistd.h>
@@ -16,6 +17,8 @@ struct probe {
     // The end of the pause, or the time limit for the state.
     int64_t until;
     int64_t backoff;
+    // Whether the last attempt has shown that the client and the node do not fit together.
+    bool is_mismatch;
     struct dqlc_dial dial;
     // The connection, which stays open during a pause if the node has responded.
     struct dqlc_link *link;
@@ -75,6 +78,9 @@ static int ask(struct search *search, struct probe *probe, struct dqlc_error *er
     requests[ASK_MEMBERS].cluster = &cluster;
     requests[ASK_OPEN].body_case = DQLITE__REQUEST__BODY_OPEN;
     requests[ASK_OPEN].open = &open;
+    if (search->client->local_lag >= 0) {
+        requests[ASK_OPEN].read_consistency = DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_STALE;
+    }
     for (int index = 0; index < ASK_COUNT; index++) {
         int status = dqlc_link_queue(probe->link, &requests[index], error);
         if (status != DQLITE_CLIENT_OK) return status;
@@ -136,6 +142,30 @@ static void remember_members(dqlite_client *client, const Dqlite__Response *resp
     }
 }
 
+static bool has_feature(const Dqlite__DatabaseResponse *opened, Dqlite__Feature feature) {
+    for (size_t index = 0; index < opened->n_features; index++) {
+        if (opened->features[index] == feature) return true;
+    }
+    return false;
+}
+
+static void remember_node(struct dqlc_link *link, const Dqlite__DatabaseResponse *opened) {
+    link->write_session = opened->exactly_once_session;
+    link->cluster = opened->cluster_number;
+    link->serves_local_reads = opened->serves_local_reads || has_feature(opened, DQLITE__FEATURE__FEATURE_LOCAL_READS);
+    link->knows_resolve = has_feature(opened, DQLITE__FEATURE__FEATURE_RESOLVE);
+    link->knows_await_change = has_feature(opened, DQLITE__FEATURE__FEATURE_AWAIT_CHANGE);
+    uint64_t interval = opened->heartbeat_interval_ms;
+    link->heartbeat_interval = interval == 0 ? 0 : interval < 10 ? 10 : interval > 60000 ? 60000 : (int64_t)interval;
+}
+
+static bool fits_no_node(const struct search *search) {
+    for (size_t index = 0; index < search->count; index++) {
+        if (!search->probes[index]->is_mismatch) return false;
+    }
+    return true;
+}
+
 // Advances a probe. Returns DQLC_AGAIN unless it ends the search.
 static int advance(struct search *search, struct probe *probe, bool is_ready) {
     dqlite_client *client = search->client;
@@ -146,8 +176,7 @@ static int advance(struct search *search, struct probe *probe, bool is_ready) {
         const Dqlite__Response *opened = probe->responses[ASK_OPEN];
         if (opened->body_case == DQLITE__RESPONSE__BODY_DATABASE) {
             remember_members(client, probe->responses[ASK_MEMBERS]);
-            probe->link->write_session = opened->database->exactly_once_session;
-            probe->link->cluster = opened->database->cluster_number;
+            remember_node(probe->link, opened->database);
             client->link = probe->link;
             probe->link = NULL;
             return DQLITE_CLIENT_OK;
@@ -163,6 +192,13 @@ static int advance(struct search *search, struct probe *probe, bool is_ready) {
         return status;
     }
 
+    probe->is_mismatch = error.is_mismatch;
+    if (fits_no_node(search)) {
+        dqlc_fail(
+            &client->error, DQLITE_CLIENT_NO_LEADER, "cannot use any node (%s: %s)", probe->address, error.message);
+        client->error.is_mismatch = true;
+        return client->error.code;
+    }
     bool has_responded = status == DQLITE_CLIENT_LEADER_CHANGED;
     if (has_responded || !search->has_response) {
         dqlc_fail(&search->reason, status, "%s: %s", probe->address, error.message);
@@ -211,12 +247,25 @@ static int run(struct search *search) {
     }
 }
 
+// Lets the seeds respond before the other members, and all of them before the one that has just failed.
+static void prefer_seeds(struct search *search, size_t seed_count) {
+    const dqlite_client *client = search->client;
+    int64_t now = dqlc_now(), pause = client->options[DQLITE_CLIENT_POLL_INTERVAL_MS];
+    for (size_t index = 0; index < search->count; index++) {
+        struct probe *probe = search->probes[index];
+        if (index >= seed_count) probe->until = now + pause;
+        if (search->count > 1 && strcmp(probe->address, client->avoided) == 0) probe->until = now + 4 * pause;
+    }
+}
+
 int dqlc_search(dqlite_client *client) {
     struct search search = {.client = client, .reason.message = "no node has responded"};
-    follow(&search, client->hint);
+    if (client->local_lag < 0) follow(&search, client->hint);
     client->hint[0] = 0;
     for (size_t index = 0; index < client->seeds.count; index++) follow(&search, client->seeds.items[index]);
+    size_t seed_count = search.count;
     for (size_t index = 0; index < client->members.count; index++) follow(&search, client->members.items[index]);
+    if (client->local_lag >= 0) prefer_seeds(&search, seed_count);
     int status = search.count > 0 ? run(&search) : dqlc_fail_memory(&client->error);
     for (size_t index = 0; index < search.count; index++) {
         hang_up(search.probes[index]);

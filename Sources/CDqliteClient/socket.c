@@ -100,5 +100,12 @@ bool dqlc_stream_open(struct dqlc_stream *stream, const char *address) {
 
 void dqlc_stream_close(struct dqlc_stream *stream) {
     if (stream->stream) WITHOUT_SIGPIPE(stream->transport->close(stream->stream));
+    if (stream->socket < 0) return;
+    shutdown(stream->socket, SHUT_RDWR);
     close(stream->socket);
+}
+
+void dqlc_stream_abandon(struct dqlc_stream *stream) {
+    close(stream->socket);
+    stream->socket = -1;
 }

@@ -4,6 +4,8 @@
 // which would be lost with each session and each leader.
 #include "internal.h"
 
+#include <stdio.h>
+
 // SQLite allows 32,766 parameters by default, and 250,000 on Debian.
 enum { MAXIMUM_PARAMETERS = 1 << 18 };
 
@@ -13,6 +15,10 @@ static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct d
     request.exec_sql = exec;
     Dqlite__Response *response;
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_RESULT, &response);
+    if (status == DQLITE_CLIENT_ERROR && traits.begins) {
+        size_t size = strlen(client->error.message);
+        snprintf(client->error.message + size, sizeof client->error.message - size, "; use dqlite_client_begin()");
+    }
     if (status != DQLITE_CLIENT_OK) return status;
     client->changes = (int64_t)response->result->rows_affected;
     client->last_insert_rowid = response->result->last_insert_rowid;
@@ -21,14 +27,24 @@ static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct d
 }
 
 int dqlite_client_exec(dqlite_client *client, const char *sql) {
+    struct dqlc_sql_traits traits = dqlc_sql_scan(sql);
+    if (traits.has_parameters) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_MISUSE, "the SQL has a parameter; use dqlite_client_prepare(), and bind it");
+    }
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
     exec.sql = (char *)sql;
-    return execute(client, &exec, dqlc_sql_scan(sql));
+    return execute(client, &exec, traits);
 }
 
 int dqlc_enter_statement(dqlite_client_stmt *stmt) {
+    if (stmt->part) {
+        return dqlc_fail(
+            &stmt->client->error, DQLITE_CLIENT_MISUSE,
+            "the rows of this statement are still being read; step to their end, or reset the statement");
+    }
     for (size_t index = 0; index < stmt->parameter_count; index++) {
         if (stmt->parameters[index]) continue;
         return dqlc_fail(&stmt->client->error, DQLITE_CLIENT_MISUSE, "parameter %zu is not set; bind it", index + 1);
@@ -95,11 +111,13 @@ int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_
     // For a size of 0, calloc may return NULL.
     stmt->values = calloc((size_t)count + 1, sizeof *stmt->values);
     stmt->parameters = calloc((size_t)count + 1, sizeof *stmt->parameters);
-    if (!stmt->sql || !stmt->values || !stmt->parameters) {
+    stmt->names = calloc((size_t)count + 1, sizeof *stmt->names);
+    bool has_memory = stmt->sql && stmt->values && stmt->parameters && stmt->names;
+    if (has_memory) stmt->parameter_count = (size_t)count;
+    if (!has_memory || !dqlc_sql_name_parameters(sql, stmt->names, stmt->parameter_count)) {
         dqlite_client_finalize(stmt);
         return dqlc_fail_memory(&client->error);
     }
-    stmt->parameter_count = (size_t)count;
     *result = stmt;
     return status;
 }
@@ -112,12 +130,18 @@ static void unbind(dqlite_client_stmt *stmt, size_t index) {
     stmt->parameters[index] = NULL;
 }
 
+void dqlite_client_clear_bindings(dqlite_client_stmt *stmt) {
+    for (size_t index = 0; index < stmt->parameter_count; index++) unbind(stmt, index);
+}
+
 void dqlite_client_finalize(dqlite_client_stmt *stmt) {
     if (!stmt) return;
     dqlc_reset_quietly(stmt);
     dqlc_free_columns(stmt);
-    for (size_t index = 0; index < stmt->parameter_count; index++) unbind(stmt, index);
+    dqlite_client_clear_bindings(stmt);
+    for (size_t index = 0; index < stmt->parameter_count; index++) free(stmt->names[index]);
     dqlc_release(stmt->client);
+    free(stmt->names);
     free(stmt->parameters);
     free(stmt->values);
     free(stmt->sql);
@@ -126,6 +150,17 @@ void dqlite_client_finalize(dqlite_client_stmt *stmt) {
 
 int dqlite_client_parameter_count(const dqlite_client_stmt *stmt) {
     return (int)stmt->parameter_count;
+}
+
+int dqlite_client_parameter_index(const dqlite_client_stmt *stmt, const char *name) {
+    for (size_t index = 0; index < stmt->parameter_count; index++) {
+        if (stmt->names[index] && strcmp(stmt->names[index], name) == 0) return (int)index + 1;
+    }
+    return 0;
+}
+
+const char *dqlite_client_parameter_name(const dqlite_client_stmt *stmt, int index) {
+    return index >= 1 && (size_t)index <= stmt->parameter_count ? stmt->names[index - 1] : NULL;
 }
 
 // Replaces a parameter with a value of the given kind, and returns the value, or NULL if there is no such parameter.

@@ -38,6 +38,8 @@ struct connection {
     struct dqlc_address address;
     // Why the connection has failed, or an empty string.
     char problem[2 * DQLC_ADDRESS_SIZE];
+    // Whether another attempt would fail in the same way.
+    bool is_mismatch;
 };
 
 static const char *last_reason(void) {
@@ -169,7 +171,9 @@ static void explain(struct connection *connection) {
         snprintf(text, size, "the node does not use TLS");
     } else if (reason > SSL_AD_REASON_OFFSET) {
         snprintf(text, size, "the node rejects the client's certificate: %s", last_reason());
-    } else if (ERR_peek_error() && !SSL_is_init_finished(connection->ssl)) {
+    }
+    connection->is_mismatch = text[0] != 0;
+    if (!text[0] && ERR_peek_error() && !SSL_is_init_finished(connection->ssl)) {
         snprintf(text, size, "TLS has failed: %s", last_reason());
     }
 }
@@ -209,8 +213,10 @@ static int64_t write_connection(void *stream, const void *bytes, size_t size) {
     return result_of(connection, SSL_write(connection->ssl, bytes, limited(size)));
 }
 
-static const char *problem_of(const void *stream) {
-    return ((const struct connection *)stream)->problem;
+static const char *problem_of(const void *stream, bool *is_mismatch) {
+    const struct connection *connection = stream;
+    *is_mismatch = connection->is_mismatch;
+    return connection->problem;
 }
 
 static void release(void *context) {

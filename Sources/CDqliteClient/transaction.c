@@ -1,17 +1,49 @@
 // Transactions. Each has a session of its own, so that it leaves no state behind.
 #include "internal.h"
 
+#include <unistd.h>
+
 static int run(dqlite_client *client, uint64_t session_id, const char *sql, struct dqlc_sql_traits traits) {
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
     exec.sql = (char *)sql;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.session_id = session_id;
+    // Later requests of the transaction follow its BEGIN in this.
+    request.sends_heartbeats = !client->transaction && client->options[DQLITE_CLIENT_HEARTBEATS];
     request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
     request.exec_sql = &exec;
     Dqlite__Response *response;
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_RESULT, &response);
     if (status == DQLITE_CLIENT_OK) dqlc_response_free(response);
     return status;
+}
+
+// A query that reads nothing finds a node, and gives it the session.
+static int open_snapshot(dqlite_client *client, uint64_t session_id) {
+    Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
+    query.sql = "SELECT 1";
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.session_id = session_id;
+    request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
+    request.query_sql = &query;
+    client->is_snapshot = true;
+    Dqlite__Response *response;
+    struct dqlc_sql_traits traits = {.only_reads = true};
+    int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_ROWS, &response);
+    if (status == DQLITE_CLIENT_OK) dqlc_response_free(response);
+    return status;
+}
+
+static int open_transaction(dqlite_client *client, uint64_t session_id, int mode) {
+    if (mode == DQLITE_CLIENT_READ_ONLY) return open_snapshot(client, session_id);
+    if (client->local_lag >= 0) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_MISUSE, "a client for local reads needs the mode DQLITE_CLIENT_READ_ONLY");
+    }
+    int status = client->options[DQLITE_CLIENT_HEARTBEATS] ? dqlc_heartbeats_start(client) : DQLITE_CLIENT_OK;
+    if (status != DQLITE_CLIENT_OK) return status;
+    const char *sql = mode == DQLITE_CLIENT_IMMEDIATE ? "BEGIN IMMEDIATE" : "BEGIN DEFERRED";
+    return run(client, session_id, sql, (struct dqlc_sql_traits){.only_reads = true});
 }
 
 void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
@@ -27,11 +59,24 @@ void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
 static void end(dqlite_client *client) {
     dqlc_close_session(client, client->transaction);
     client->transaction = 0;
-    client->is_in_doubt = false;
+    client->is_in_doubt = client->is_snapshot = false;
+}
+
+void dqlc_reset_readers(dqlite_client *client) {
+    for (dqlite_client_stmt *stmt = client->readers, *next; stmt; stmt = next) {
+        next = stmt->next_reader;
+        if (stmt->transaction == client->transaction) dqlc_reset_quietly(stmt);
+    }
+}
+
+int dqlite_client_transaction_state(const dqlite_client *client) {
+    if (!client->transaction) return DQLITE_CLIENT_NO_TRANSACTION;
+    bool is_lost = !client->link || client->is_rolled_back || client->process != getpid();
+    return is_lost ? DQLITE_CLIENT_TRANSACTION_LOST : DQLITE_CLIENT_TRANSACTION_OPEN;
 }
 
 int dqlite_client_begin(dqlite_client *client, int mode) {
-    if (mode != DQLITE_CLIENT_IMMEDIATE && mode != DQLITE_CLIENT_DEFERRED) {
+    if (mode < DQLITE_CLIENT_IMMEDIATE || mode > DQLITE_CLIENT_READ_ONLY) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "unknown mode %d for a transaction", mode);
     }
     if (client->transaction) {
@@ -40,9 +85,9 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
     uint64_t session_id = ++client->last_session_id;
-    const char *sql = mode == DQLITE_CLIENT_IMMEDIATE ? "BEGIN IMMEDIATE" : "BEGIN DEFERRED";
-    status = run(client, session_id, sql, (struct dqlc_sql_traits){.only_reads = true});
+    status = open_transaction(client, session_id, mode);
     client->transaction = session_id;
+    client->is_rolled_back = false;
     if (status != DQLITE_CLIENT_OK) end(client);
     return status;
 }
@@ -52,7 +97,7 @@ int dqlite_client_commit(dqlite_client *client) {
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
     struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
-    status = run(client, client->transaction, "COMMIT", traits);
+    if (!client->is_snapshot) status = run(client, client->transaction, "COMMIT", traits);
     end(client);
     return status;
 }
@@ -61,9 +106,9 @@ void dqlite_client_rollback(dqlite_client *client) {
     if (!client->transaction) return;
     struct dqlc_error error = client->error;
     int64_t deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS];
-    if (client->reader) dqlite_client_reset(client->reader);
+    dqlc_reset_readers(client);
     // Wait for the node, so that the write lock is free when this function returns.
-    if (dqlc_enter(client) == DQLITE_CLIENT_OK) {
+    if (!client->is_snapshot && dqlc_enter(client) == DQLITE_CLIENT_OK) {
         client->call.deadline = deadline;
         int status = run(client, client->transaction, "ROLLBACK", (struct dqlc_sql_traits){0});
         if (status != DQLITE_CLIENT_OK && status != DQLITE_CLIENT_TRANSACTION_ENDED) dqlc_disconnect(client);

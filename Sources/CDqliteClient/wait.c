@@ -1,9 +1,10 @@
-// Time, pauses, and interrupts. dqlc_wait() is the only place where the library blocks.
+// Time, pauses, and interrupts. dqlc_wait() is the only place where a call waits for the network.
 #include "internal.h"
 
 #include <errno.h>
 #include <limits.h>
 #include <sched.h>
+#include <signal.h>
 #include <time.h>
 
 static int64_t microseconds(void) {
@@ -61,6 +62,15 @@ void dqlite_client_interrupt(dqlite_client *client) {
     atomic_store(&client->is_interrupted, true);
     dqlc_stream_write(&(struct dqlc_stream){.socket = client->wake[1]}, "", 1);
     errno = saved;
+}
+
+int dqlc_start_thread(pthread_t *thread, void *(*run)(void *), void *argument) {
+    sigset_t all, previous;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &previous);
+    int status = pthread_create(thread, NULL, run, argument);
+    pthread_sigmask(SIG_SETMASK, &previous, NULL);
+    return status;
 }
 
 int64_t dqlc_jitter(dqlite_client *client, int64_t duration) {

@@ -2,6 +2,7 @@
 
 import pathlib
 import select
+import signal
 import socket
 import subprocess
 import tempfile
@@ -51,6 +52,9 @@ class Cluster:
                 [*self.command, "--address", address, *flags], stdout=subprocess.PIPE, stderr=log)
         is_ready = select.select([node.stdout], [], [], 120)[0] and node.stdout.readline().startswith(b"READY")
         assert is_ready, f"the node at {address} did not start"
+
+    def freeze(self, address):
+        self.nodes[address].send_signal(signal.SIGSTOP)
 
     def kill(self, address):
         node = self.nodes.pop(address)

@@ -11,24 +11,26 @@ static atomic_bool is_done;
 static atomic_int last_write, acknowledged[WRITERS];
 static char outcomes[MAXIMUM_WRITES];
 
-// Asks run.py to kill or start a node, and waits until it has done so.
-static void command(const char *verb, const char *address) {
-    printf("%s %s\n", verb, address);
-    fflush(stdout);
-    CHECK(getchar() == '\n');
-}
-
 static void *write_until_done(void *argument) {
     int writer = (int)(intptr_t)argument;
     bool uses_transactions = writer % 2;
     dqlite_client *client = open_patiently(addresses, "counter");
-    dqlite_client_stmt *insert = prepare(client, "INSERT INTO increment VALUES (?)");
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_HEARTBEATS, writer == 1));
+    bool returns_rows = writer == 2;
+    dqlite_client_stmt *insert = prepare(
+        client, returns_rows ? "INSERT INTO increment VALUES (?) RETURNING id" : "INSERT INTO increment VALUES (?)");
     while (!is_done) {
         int id = ++last_write;
         CHECK(id < MAXIMUM_WRITES);
         OK(dqlite_client_bind_int64(insert, 1, id));
         int status = uses_transactions ? dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE) : DQLITE_CLIENT_OK;
-        if (status == DQLITE_CLIENT_OK) status = dqlite_client_execute(insert);
+        if (returns_rows) {
+            ROW(insert);
+            CHECK(dqlite_client_column_int64(insert, 0) == id);
+            DONE(insert);
+        } else if (status == DQLITE_CLIENT_OK) {
+            status = dqlite_client_execute(insert);
+        }
         if (status == DQLITE_CLIENT_OK && uses_transactions) status = dqlite_client_commit(client);
         dqlite_client_rollback(client);
         outcomes[id] = (char)(status == DQLITE_CLIENT_OK ? ACKNOWLEDGED : dqlite_client_error_outcome(client));

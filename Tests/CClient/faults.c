@@ -11,7 +11,7 @@
 #define EXEC DQLITE__REQUEST__BODY_EXEC_SQL
 #define QUERY DQLITE__REQUEST__BODY_QUERY_SQL
 #define OPEN DQLITE__REQUEST__BODY_OPEN
-#define WRITE "DELETE FROM t"
+#define WRITE "DELETE FROM t RETURNING n"
 
 static Dqlite__FailureResponse failure(uint64_t code, Dqlite__WriteOutcome outcome) {
     Dqlite__FailureResponse failure = DQLITE__FAILURE_RESPONSE__INIT;
@@ -222,7 +222,9 @@ static void only_safe_requests_are_repeated(void) {
     for (size_t index = 0; index < sizeof statements / sizeof *statements; index++) {
         struct mock mock = {.kind = EXEC, .times = 1, .afterward = CLOSE};
         dqlite_client *client = start(&mock);
-        int status = dqlite_client_exec(client, statements[index].sql);
+        dqlite_client_stmt *stmt = prepare(client, statements[index].sql);
+        int status = dqlite_client_execute(stmt);
+        dqlite_client_finalize(stmt);
         if (statements[index].is_repeated) OK(status);
         if (!statements[index].is_repeated) FAILS(status, CONNECTION_LOST, OUTCOME_UNKNOWN, "connection");
         CHECK(mock.requests == 1 + statements[index].is_repeated);

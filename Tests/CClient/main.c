@@ -51,6 +51,12 @@ void pause_briefly(void) {
     nanosleep(&(struct timespec){.tv_nsec = 2000000}, NULL);
 }
 
+void command(const char *verb, const char *address) {
+    printf("%s %s\n", verb, address);
+    fflush(stdout);
+    CHECK(getchar() == '\n');
+}
+
 static int open_files(void) {
     int count = 0;
     DIR *folder = opendir("/dev/fd");
@@ -67,8 +73,12 @@ int main(int argc, char **argv) {
         test_polling();
     } else if (argc == 3 && strcmp(argv[1], "statements") == 0) {
         test_statements(argv[2]);
+        test_reading(argv[2]);
+        test_processes(argv[2]);
+        test_live(argv[2], false);
     } else if (argc == 3 && strcmp(argv[1], "failover") == 0) {
         test_failover(argv[2]);
+        test_live(argv[2], true);
     } else if (argc == 8 && strcmp(argv[1], "tls") == 0) {
         try_tls(argv + 2);
     } else {

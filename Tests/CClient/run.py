@@ -66,14 +66,14 @@ def test_with_sanitizers(dqlite):
     run("clang", "-fuse-ld=lld", "-g", "-O1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all",
         "-pthread", *WARNINGS, "-Wl,--wrap=clock_gettime,--wrap=poll,--wrap=sched_yield",
         f"-I{CLIENT}/include", f"-I{BINDINGS}/include", *CLIENT.glob("*.c"), *HERE.glob("*.c"),
-        *(BINDINGS / f"{name}.pb-c.c" for name in ["client", "envelope", "value"]), "-lprotobuf-c",
-        "-DDQLITE_CLIENT_OPENSSL", "-lssl", "-lcrypto", "-o", "tests")
+        *BINDINGS.glob("*.c"), "-lprotobuf-c", "-DDQLITE_CLIENT_OPENSSL", "-lssl", "-lcrypto", "-lsqlite3",
+        "-o", "tests")
     run("./tests", "mocks")
     with Cluster(dqlite, *CALM) as cluster:
         run("./tests", "statements", cluster.members)
     with Cluster(dqlite, *QUICK) as cluster, started("./tests", "failover", cluster.members) as tests:
         for verb, address in map(str.split, tests.stdout):
-            {"kill": cluster.kill, "start": cluster.start}[verb](address)
+            {"kill": cluster.kill, "freeze": cluster.freeze, "start": cluster.start}[verb](address)
             tests.stdin.write("\n")
         expect(tests.wait(), 0)
 
@@ -100,8 +100,7 @@ def test_tls(dqlite):
     pathlib.Path("permissions").write_text("shop write shop\nreader read shop\n")
 
     def check(expected, address, client="tls/shop", ca="tls/ca.crt", name=""):
-        limit = "120000" if expected in ["success", "not authorized"] else "1500"
-        output = run("./tests", "tls", address, f"{client}.crt", f"{client}.key", ca, name, limit)
+        output = run("./tests", "tls", address, f"{client}.crt", f"{client}.key", ca, name, "120000")
         assert expected in output, f"expected {expected!r}, but got {output!r}"
 
     def files(name):
@@ -150,6 +149,9 @@ def test_installation():
     os.environ["PKG_CONFIG_PATH"] = f"{prefix}/lib/pkgconfig"
     flags = [*shlex.split(run("pkg-config", "--cflags", "--libs", "dqlite-client")), f"-Wl,-rpath,{prefix}/lib"]
 
+    (version,) = re.findall(r'define DQLITE_CLIENT_VERSION "(.*)"', (prefix / "include/dqlite-client.h").read_text())
+    expect(run("pkg-config", "--modversion", "dqlite-client").strip(), version.partition("-")[0])
+
     shared = prefix / "lib/libdqlite-client.so"
     declared = re.findall(r"^DQLITE_CLIENT_API [^(;]*?(\w+)\(", (prefix / "include/dqlite-client.h").read_text(), re.M)
     expect(sorted(run("nm", "-D", "--defined-only", "-j", shared).split()), sorted(declared))
@@ -192,6 +194,11 @@ def test_examples(dqlite, flags):
     with Cluster(dqlite, *CALM) as cluster:
         run("cc", "-std=c11", *WARNINGS, example("notes.c", cluster), *flags, "-o", "notes")
         expect(run("./notes"), "1 hello\n")
+        run("cc", "-std=c11", *WARNINGS, example("watch.c", cluster), *flags, "-o", "watch")
+        with started("./watch") as watch:
+            expect(watch.stdout.readline(), "1 notes\n")
+            run("./notes")
+            expect(watch.stdout.readline(), "2 notes\n")
         (commands,) = re.findall(r"^```sh\n(mkdir[^`]*protoc [^`]*)```$", GUIDE, re.MULTILINE)
         pathlib.Path("schema").symlink_to(ROOT / "schema")
         run("sh", "-ec", commands)
@@ -224,4 +231,5 @@ def main():
             test_examples(dqlite, test_installation())
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -154,7 +154,6 @@ static void misuse_is_an_error(dqlite_client *client) {
     FAILS(dqlite_client_step(stmt), MISUSE, NOT_COMMITTED, "parameter 2 is not set");
     OK(dqlite_client_bind_null(stmt, 2));
     ROW(stmt);
-    FAILS(dqlite_client_exec(client, "SELECT 1"), MISUSE, NOT_COMMITTED, "still being read");
     FAILS(dqlite_client_execute(stmt), MISUSE, NOT_COMMITTED, "still being read");
     dqlite_client_finalize(stmt);
     FAILS(dqlite_client_commit(client), MISUSE, NOT_COMMITTED, "no transaction");

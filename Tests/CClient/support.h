@@ -28,10 +28,15 @@ dqlite_client_stmt *prepare(dqlite_client *client, const char *sql);
 // Returns the only value of a query.
 int64_t integer(dqlite_client *client, const char *sql);
 void pause_briefly(void);
+// Asks run.py to kill, freeze, or start a node, and waits until it has done so.
+void command(const char *verb, const char *address);
 
 void test_mocks(void);
 void test_polling(void);
 void test_statements(const char *addresses);
+void test_reading(const char *addresses);
+void test_processes(const char *addresses);
+void test_live(const char *addresses, bool has_faults);
 void test_failover(const char *addresses);
 // The arguments are the addresses, the three files, the name or an empty string, and a time limit in milliseconds.
 void try_tls(char **arguments);

@@ -10,6 +10,7 @@ void try_tls(char **arguments) {
         FAILS(dqlite_client_connect(client), MISUSE, NOT_COMMITTED, "has failed");
     } else if (dqlite_client_exec(client, "PRAGMA user_version = 1") != DQLITE_CLIENT_OK) {
         puts(dqlite_client_error_message(client));
+        CHECK_CLIENT(!dqlite_client_error_is_temporary(client));
     } else {
         // Requests and responses span many records.
         enum { SIZE = 3 << 20 };

@@ -9,8 +9,11 @@
 // must not be NULL unless a function allows it.
 //
 // Threads. The library has no global state, installs no signal handler, and never raises SIGPIPE. Only one thread may
-// use a client and its statements at the same time; dqlite_client_interrupt() is the exception. Do not use a client in
-// the child of a fork(). To look up a host name within a deadline, the library starts a short-lived thread.
+// use a client and its statements at the same time; dqlite_client_interrupt() is the exception. To look up a host name
+// within a deadline, the library starts a short-lived thread. DQLITE_CLIENT_HEARTBEATS needs a thread too.
+//
+// Processes. In the child of a fork(), a client leaves its connection to the parent, and makes its own. A transaction
+// or an unfinished result continues only in the parent. No other thread may be using the client during the fork().
 //
 // Deadlines. Every call ends within DQLITE_CLIENT_CALL_TIMEOUT_MS, including all retries. If a request is still running
 // then, the client cancels it, and waits up to DQLITE_CLIENT_PROBE_TIMEOUT_MS longer to learn its outcome.
@@ -37,6 +40,11 @@ extern "C" {
 #define DQLITE_CLIENT_API
 #endif
 
+// The version of this header.
+#define DQLITE_CLIENT_VERSION "0.4.0-dev"
+// Returns the version of the library, in the same form.
+DQLITE_CLIENT_API const char *dqlite_client_version(void);
+
 // A client of one database in a cluster. It has at most one connection, and runs one statement at a time.
 typedef struct dqlite_client dqlite_client;
 // A prepared statement with its parameters and its current row.
@@ -54,9 +62,10 @@ enum {
     DQLITE_CLIENT_MISUSE = 2,
     // This process is out of memory or file descriptors.
     DQLITE_CLIENT_NO_RESOURCES = 3,
-    // The SQL and its parameters exceed 64 MiB. The client sent nothing.
+    // The SQL and its parameters, or the unread rows of an earlier statement, exceed 64 MiB. The client sent nothing.
     DQLITE_CLIENT_TOO_BIG = 4,
-    // The leader did not finish the request before the deadline.
+    // The leader did not finish the request before the deadline. A write that was still waiting for other writers fails
+    // with DQLITE_CLIENT_ERROR and SQLITE_BUSY instead.
     DQLITE_CLIENT_TIMEOUT = 5,
     // dqlite_client_interrupt() stopped the call.
     DQLITE_CLIENT_INTERRUPTED = 6,
@@ -141,14 +150,20 @@ enum {
     // Waking a thread can take longer than a select on a nearby node. The client polls only if its previous wait took
     // less than 4 times this limit, and lets other threads run meanwhile. It also pauses polling so that attempts
     // without a response take about 1% of the time at most. 0 turns polling off.
-    DQLITE_CLIENT_BUSY_POLL_US = 6
+    DQLITE_CLIENT_BUSY_POLL_US = 6,
+    // 1 sends heartbeats during later transactions, from a thread of the client (0). If the process freezes, it then
+    // loses the write lock after 3 s instead of 60 s.
+    DQLITE_CLIENT_HEARTBEATS = 7,
+    // 1 asks for the types that dqlite_client_column_decltype() returns (0). This makes short queries slower.
+    DQLITE_CLIENT_DECLARED_TYPES = 8
 };
 
 // Sets an option for all later calls.
 DQLITE_CLIENT_API int dqlite_client_set_option(dqlite_client *client, int option, int64_t value);
 
 // Stops the call that is running, or the query whose rows are being read. It fails with DQLITE_CLIENT_INTERRUPTED,
-// unless it finishes first. Otherwise, this function has no effect. Any thread and any signal handler may call it, but
+// unless it finishes first, as a query has whose rows have all arrived. Between two calls, this function affects only a
+// dqlite_client_await_change() that follows. Any thread and any signal handler may call it, but
 // not during or after dqlite_client_close().
 DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 
@@ -158,7 +173,7 @@ DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 // The node therefore rejects statements that would leave state behind: BEGIN, TEMP objects, and PRAGMA settings.
 
 // Runs one or more statements without parameters, and discards their rows. The first error ends the call, and the
-// statements before it keep their effect.
+// statements before it keep their effect. SQL with a parameter fails with DQLITE_CLIENT_MISUSE.
 DQLITE_CLIENT_API int dqlite_client_exec(dqlite_client *client, const char *sql);
 
 // Lets the leader check one statement, and stores it in `*stmt`, or NULL if the call fails. The statement remains
@@ -171,6 +186,11 @@ DQLITE_CLIENT_API void dqlite_client_finalize(dqlite_client_stmt *stmt);
 // Returns the largest index of a parameter.
 DQLITE_CLIENT_API int dqlite_client_parameter_count(const dqlite_client_stmt *stmt);
 
+// Returns the index of a parameter with a name such as ":id", "@id", "$id", or "?2", or 0 if there is none.
+DQLITE_CLIENT_API int dqlite_client_parameter_index(const dqlite_client_stmt *stmt, const char *name);
+// Returns the name of a parameter, or NULL if it has none. The name is valid until the statement is finalized.
+DQLITE_CLIENT_API const char *dqlite_client_parameter_name(const dqlite_client_stmt *stmt, int index);
+
 // These functions set a parameter for all later runs of the statement. The first parameter has the index 1. Unlike in
 // SQLite, a statement runs only if all of its parameters are set.
 DQLITE_CLIENT_API int dqlite_client_bind_null(dqlite_client_stmt *stmt, int index);
@@ -181,12 +201,15 @@ DQLITE_CLIENT_API int dqlite_client_bind_double(dqlite_client_stmt *stmt, int in
 DQLITE_CLIENT_API int dqlite_client_bind_text(dqlite_client_stmt *stmt, int index, const char *text, int64_t size);
 // If `size` is 0, the parameter is an empty BLOB, and `bytes` may be NULL.
 DQLITE_CLIENT_API int dqlite_client_bind_blob(dqlite_client_stmt *stmt, int index, const void *bytes, int64_t size);
+// Makes all parameters unset.
+DQLITE_CLIENT_API void dqlite_client_clear_bindings(dqlite_client_stmt *stmt);
 
 // Runs a statement, and discards its rows.
 DQLITE_CLIENT_API int dqlite_client_execute(dqlite_client_stmt *stmt);
 
 // Return the results of sqlite3_changes() and sqlite3_last_insert_rowid() for the last successful dqlite_client_exec()
-// or dqlite_client_execute().
+// or dqlite_client_execute(), or for the last INSERT, UPDATE, or DELETE that dqlite_client_step() has run. If that has
+// RETURNING, they return -1 and 0; count its rows instead.
 DQLITE_CLIENT_API int64_t dqlite_client_changes(const dqlite_client *client);
 DQLITE_CLIENT_API int64_t dqlite_client_last_insert_rowid(const dqlite_client *client);
 
@@ -196,8 +219,9 @@ DQLITE_CLIENT_API int64_t dqlite_client_last_insert_rowid(const dqlite_client *c
 // anything but DQLITE_CLIENT_ROW, the next call runs the statement again.
 //
 // The node sends at most 256 KiB ahead, or one row if that is larger, so a result of any length needs constant memory.
-// Until the result has ended or is reset, other calls that need the node fail with DQLITE_CLIENT_MISUSE. To write while
-// you read, use a second client.
+// You can run other statements while you read. The client then first receives the unread rows, and keeps them in up to
+// 64 MiB of memory for each statement, of which each value takes about 100 bytes beside its content. If they need
+// more, the other call fails with DQLITE_CLIENT_TOO_BIG.
 DQLITE_CLIENT_API int dqlite_client_step(dqlite_client_stmt *stmt);
 
 // Discards the remaining rows, if there are any. Cancels a statement that only reads, and lets a write finish.
@@ -208,6 +232,9 @@ DQLITE_CLIENT_API int dqlite_client_column_count(const dqlite_client_stmt *stmt)
 // Returns the name of a column, or NULL if there is no such column. The name is valid until the statement runs again or
 // is finalized.
 DQLITE_CLIENT_API const char *dqlite_client_column_name(const dqlite_client_stmt *stmt, int column);
+// Returns the declared type of a column, which is valid as long as its name. Returns NULL if the column has none, as
+// for an expression, or if the statement ran without DQLITE_CLIENT_DECLARED_TYPES.
+DQLITE_CLIENT_API const char *dqlite_client_column_decltype(const dqlite_client_stmt *stmt, int column);
 
 // The types of values, with the same numbers as in SQLite.
 enum {
@@ -238,7 +265,10 @@ enum {
     // Acquires the write lock first. Use this for transactions that write.
     DQLITE_CLIENT_IMMEDIATE = 0,
     // Acquires the write lock with the first write, which fails if the data has changed since the first read.
-    DQLITE_CLIENT_DEFERRED = 1
+    DQLITE_CLIENT_DEFERRED = 1,
+    // Lets all queries read one snapshot, and holds up no writer. Only dqlite_client_step() can run statements, and
+    // only a SELECT or VALUES.
+    DQLITE_CLIENT_READ_ONLY = 2
 };
 
 // Begins a transaction. All statements belong to it until you call dqlite_client_commit() or dqlite_client_rollback().
@@ -246,13 +276,45 @@ enum {
 // use savepoints and TEMP objects, which end with the transaction, but must not be COMMIT or ROLLBACK.
 DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
-// Commits the transaction. Unless the result is DQLITE_CLIENT_MISUSE, the transaction has ended afterward. If the call
-// fails, the outcome says whether it was committed.
+// Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the
+// unread rows of a statement. If the call fails, the outcome says whether it was committed.
 DQLITE_CLIENT_API int dqlite_client_commit(dqlite_client *client);
 
-// Rolls back the transaction, and first resets the statement whose rows are being read. If the node does not confirm
+// Rolls back the transaction, and first resets its statements whose rows are being read. If the node does not confirm
 // the rollback, the client closes the connection, which has the same effect. Does nothing outside a transaction.
 DQLITE_CLIENT_API void dqlite_client_rollback(dqlite_client *client);
+
+// The states of a transaction.
+enum {
+    // No transaction has begun, or the program has ended it.
+    DQLITE_CLIENT_NO_TRANSACTION = 0,
+    DQLITE_CLIENT_TRANSACTION_OPEN = 1,
+    // The node has rolled back the transaction, or its connection is lost. Call dqlite_client_rollback().
+    DQLITE_CLIENT_TRANSACTION_LOST = 2
+};
+
+// Returns the state as of the last call. This function does not ask the node.
+DQLITE_CLIENT_API int dqlite_client_transaction_state(const dqlite_client *client);
+
+// MARK: Local reads and live queries
+
+// Makes this a client that only reads, on any member. It prefers the addresses that you passed to dqlite_client_open(),
+// and takes the first that responds. The data is at most `maximum_lag_ms` old, which is from 0 to 2^31 - 1. A read
+// never sees older data than an earlier one. The client can run only a SELECT or VALUES, and only read-only
+// transactions.
+DQLITE_CLIENT_API int dqlite_client_read_locally(dqlite_client *client, int64_t maximum_lag_ms);
+
+// Returns a token for everything that this client has written and read. In decimal, it is a DqliteReadToken of Swift.
+DQLITE_CLIENT_API uint64_t dqlite_client_read_token(const dqlite_client *client);
+// Makes all later local reads see everything that the token of any client covers.
+DQLITE_CLIENT_API void dqlite_client_read_after(dqlite_client *client, uint64_t token);
+
+// Ends a read-only transaction, and waits until a commit may have changed what it has read. The rows can be the same,
+// for example after a node has failed. To observe queries, run them in a new transaction after each DQLITE_CLIENT_OK.
+//
+// `timeout_ms` is from 1 to 2^31 - 1, or -1 for no limit. After DQLITE_CLIENT_TIMEOUT or DQLITE_CLIENT_INTERRUPTED,
+// call this function again to continue waiting. Any other call that needs the node ends the wait.
+DQLITE_CLIENT_API int dqlite_client_await_change(dqlite_client *client, int64_t timeout_ms);
 
 // MARK: Members
 
@@ -270,8 +332,8 @@ DQLITE_CLIENT_API uint64_t dqlite_client_members_id(const dqlite_client_members 
 DQLITE_CLIENT_API const char *dqlite_client_members_address(const dqlite_client_members *members, int index);
 DQLITE_CLIENT_API int dqlite_client_members_role(const dqlite_client_members *members, int index);
 
-// Returns the address at which the client is connected to the leader, or NULL if it has no connection. The address is
-// valid until the next call that needs the node.
+// Returns the address at which the client is connected to the leader, or to the member of its local reads. Returns NULL
+// if it has no connection. The address is valid until the next call that needs the node.
 DQLITE_CLIENT_API const char *dqlite_client_leader_address(const dqlite_client *client);
 
 // MARK: TLS
@@ -288,7 +350,9 @@ DQLITE_CLIENT_API int dqlite_client_set_tls(
 // MARK: Transports
 //
 // A transport wraps each connection, instead of TLS with OpenSSL. The library connects the socket, waits for it, and
-// closes it. The hooks run on the calling thread with SIGPIPE suppressed. They must not block or call this library.
+// closes it. The hooks run with SIGPIPE suppressed, on the calling thread or on that of the heartbeats, but never at
+// the same time. They must not block or call this library. In the child of a fork(), the socket of the parent's
+// connection is already closed when its close hook runs.
 
 // Results of the hooks for reading and writing, in addition to a number of bytes.
 enum {
