@@ -1,0 +1,45 @@
+"""Runs each of two programs against the nodes of the other. Start this through scripts/test-old-operations.
+
+Usage: releases.py OLD NEW
+"""
+
+import json
+import os
+import sqlite3
+import sys
+import tempfile
+
+from cluster import Cluster
+from run import CALM, expect, run, test_with_sanitizers
+
+
+def test_commands(command, node):
+    print(f"{command} with nodes of {node}")
+    with Cluster(node, *CALM) as cluster:
+        members = f"--members={cluster.members}"
+        run(command, "import", members, "shop", "shop.db")
+        size = run(command, "sql", members, "shop", "SELECT sum(length(a)) AS size FROM t")
+        expect(size.split(), ["size", "3000000"])
+        expect(run(command, "database", "list", members).split(), ["shop"])
+        status = json.loads(run(command, "status", members, "--format=json"))
+        version = run(node, "--version")
+        expect([member["version"] in version for member in status["members"]], [True] * 3)
+        assert "1 database is intact and equal on 3 nodes" in run(command, "verify", members)
+        assert "version" in run(command, "upgrade", members)
+
+
+def main():
+    old, new = map(os.path.abspath, sys.argv[1:])
+    with tempfile.TemporaryDirectory() as folder:
+        os.chdir(folder)
+        # The file needs several pieces.
+        database = sqlite3.connect("shop.db")
+        database.execute("CREATE TABLE t AS SELECT randomblob(1000000) AS a FROM (VALUES (1), (2), (3))")
+        database.close()
+        test_commands(old, new)
+        test_commands(new, old)
+        # These tests resolve writes, and await changes.
+        test_with_sanitizers(old)
+
+
+main()
