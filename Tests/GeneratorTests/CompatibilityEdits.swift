@@ -215,7 +215,7 @@ extension CompatibilityTests {
         SchemaEdit(
             title: "a lowered revision",
             edits: [
-                ("request: 4, revision: 1, answers", "request: 4, answers"),
+                ("{\n    request: 4, revision: 1, answers", "{ request: 4, answers"),
                 ("{ response: 5, revision: 1 }", "{ response: 5 }"),
                 (
                     "uint64 tail_offset = 4 [(schema.native) = { form: WORD, since: 1 }]",
