@@ -103,6 +103,21 @@ import Testing
             if !self.driver.isServing { Issue.record("the node reported that it serves, but it does not") }
         }
 
+        /// Proposes a command of 200,000 bytes. Like the engine, tries again while a slow disk keeps the queue full.
+        func propose(term: Term, completion: @escaping @Sendable () -> Void = {}) {
+            while true {
+                do throws(ProposalRejection) {
+                    let command = [UInt8](repeating: 1, count: 200_000)
+                    return try self.driver.propose(command, term: term) { _ in completion() }
+                } catch .queueFull {
+                    sched_yield()
+                } catch {
+                    Issue.record("the proposal was rejected: \(error)")
+                    return completion()
+                }
+            }
+        }
+
         func stop() {
             self.driver.stop()
             self.engine.close()
@@ -166,16 +181,9 @@ import Testing
             leader.files.set(.held)
             let state = Monitor((accepted: 0, isDone: false))
             _ = startThread {
-                while state.withLock({ $0.accepted < 8 }) {
-                    do throws(ProposalRejection) {
-                        try driver.propose([UInt8](repeating: 1, count: 200_000), term: term) { _ in }
-                        state.withLock { $0.accepted += 1 }
-                    } catch .queueFull {
-                        // The engine tries again too.
-                    } catch {
-                        Issue.record("the proposal was rejected: \(error)")
-                        break
-                    }
+                for _ in 0..<8 {
+                    leader.propose(term: term)
+                    state.withLock { $0.accepted += 1 }
                 }
                 state.withLock { $0.isDone = true }
                 state.wake()
@@ -204,7 +212,7 @@ import Testing
             let command = [UInt8](repeating: 1, count: 200_000)
             let committed = Monitor(0)
             for _ in 0..<8 {
-                try? driver.propose(command, term: term) { _ in
+                leader.propose(term: term) {
                     committed.withLock { $0 += 1 }
                     committed.wake()
                 }
