@@ -256,7 +256,7 @@ public final class DqliteTestCluster: Sendable {
         while true {
             let nodes = self.state.withLock { $0.nodes.mapValues(\.node) }
             for (id, node) in nodes where id != excluded && node.status?.isServing ?? false { return id }
-            try await Task.sleep(for: .milliseconds(5))
+            try await self.pause()
         }
     }
 
@@ -265,7 +265,7 @@ public final class DqliteTestCluster: Sendable {
         while true {
             let statuses = self.state.withLock { $0.nodes.values.map(\.node) }.map(\.status)
             if statuses.allSatisfy({ $0.map(condition) ?? false }) { return }
-            try await Task.sleep(for: .milliseconds(5))
+            try await self.pause()
         }
     }
 
@@ -274,7 +274,13 @@ public final class DqliteTestCluster: Sendable {
         while true {
             let applied = self.state.withLock { $0.nodes.values.map(\.node) }.map { $0.status?.appliedIndex }
             if Set(applied).count == 1 { return }
-            try await Task.sleep(for: .milliseconds(5))
+            try await self.pause()
         }
+    }
+
+    /// Waits a moment. Throws the error of failed work, because its node has stopped and would be awaited forever.
+    private func pause() async throws {
+        if let failure = self.program?.failure { throw failure }
+        try await Task.sleep(for: .milliseconds(5))
     }
 }

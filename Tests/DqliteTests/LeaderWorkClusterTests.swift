@@ -117,6 +117,7 @@ struct LeaderWorkClusterTests {
                 try await $0.whileLeading { throw Failure() }
             } _: { cluster in
                 try await eventually { cluster.node(1)?.status == nil }
+                _ = try await cluster.leader()
             }
         }
     }
