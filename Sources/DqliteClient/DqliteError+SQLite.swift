@@ -9,15 +9,6 @@ extension DqliteError {
     public var isCheckViolation: Bool { self.hasResultCode(in: [275]) }
     /// Whether the statement violates a constraint of any kind.
     public var isConstraintViolation: Bool { self.code == .sqlite && self.server?.resultCode == 19 }
-    /// The constraint that the statement violates. For a UNIQUE, PRIMARY KEY, or NOT NULL constraint, these are its
-    /// columns, such as `sale.number` or `sale.year, sale.number`. For a CHECK constraint, it is the name or the
-    /// expression. SQLite does not report which foreign key is violated, so the value is `nil` then.
-    public var violatedConstraint: String? {
-        guard self.isConstraintViolation, let message = self.server?.message,
-            let end = message.firstRange(of: " constraint failed: ")?.upperBound
-        else { return nil }
-        return String(message[end...])
-    }
     /// Whether the node returned SQLITE_BUSY: another session was writing for too long, a deferred transaction has read
     /// data that another one has changed since, or the node has reached a limit. The statement changed nothing.
     public var isBusy: Bool { self.code == .sqlite && self.server?.resultCode == 5 }

@@ -1,4 +1,3 @@
-import DqliteProtocol
 import DqliteTransport
 
 /// An error of a connection or a statement.
@@ -112,6 +111,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         var line: Int
         /// The ID of the transaction whose statement failed, or `nil` if the statement was not part of a transaction.
         var transactionID: UInt64?
+        var cause: Cause?
     }
 
     // A class keeps the size of the error at one word.
@@ -157,13 +157,14 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     /// The ID of the transaction whose statement failed, or `nil` if the statement was not part of a transaction.
     var transactionID: UInt64? { self.content.transactionID }
 
+    /// The reason for a rejection, from a field of the response if it has one.
+    var cause: Cause? { self.content.cause ?? self.server?.causeInMessage }
+    /// Whether missing permissions have caused this error or an underlying one.
+    var isDenied: Bool { self.cause == .notAuthorized || (self.underlyingError as? DqliteError)?.isDenied == true }
+
     /// The problem with TLS or with permissions that has caused this error or an underlying one, in words.
     package var securityProblem: String? {
-        if let server, server.extendedResultCode == FailureCode.notAuthorized,
-            server.message.hasPrefix("not authorized: ") || server.message.hasPrefix("the node requires TLS")
-        {
-            return server.message
-        }
+        if self.cause == .notAuthorized || self.cause == .requiresTLS { return self.server?.message }
         return (self.underlyingError as? TLSFailure)?.description
             ?? (self.underlyingError as? DqliteError)?.securityProblem
     }
@@ -175,11 +176,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         var text = "DqliteError(\(self.code)"
         if let server = self.server {
             text += " \(server.resultCodeName ?? "\(server.extendedResultCode)")"
-            if self.violatedConstraint != nil
-                || ["no such table: ", "no such column: "].contains(where: server.message.hasPrefix)
-            {
-                text += ": \(server.message)"
-            }
+            if self.violatedConstraint != nil || self.cause == .missingName { text += ": \(server.message)" }
         }
         if let column = (self.underlyingError as? DqliteDecodingError)?.columnName, !column.isEmpty {
             text += ": column \(column)"
@@ -212,6 +209,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
 
     /// Returns the same error with another outcome.
     package func with(outcome: Outcome) -> DqliteError { self.changed { $0.outcome = outcome } }
+    func with(cause: Cause) -> DqliteError { self.changed { $0.cause = cause } }
 
     /// Returns the same error, marked as the error of a statement in `transaction`. Does not mark it if `transaction`
     /// is `nil`.

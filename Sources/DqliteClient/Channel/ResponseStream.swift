@@ -112,6 +112,7 @@ final class ResponseStream: Sendable {
         }
         let ready = try outcome?.get()
         guard let spooled = ready?.spooled else { return ready?.parts ?? [] }
+        // The pool throws only if it has stopped or the task is canceled, and the error below covers both.
         guard let body = try? await NIOThreadPool.singleton.runIfActive({ spooled.file.read(spooled.range) }) else {
             self.cancel()
             throw DqliteError(

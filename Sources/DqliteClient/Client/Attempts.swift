@@ -1,60 +1,32 @@
-import DqliteProtocol
 import NIOCore
-
-extension DqliteError {
-    /// Whether the client must search for the leader again, because the node has failed, is shutting down, or is not
-    /// the leader.
-    var isAboutLeader: Bool {
-        switch self.code {
-        case .notLeader, .leadershipLost, .connectFailed, .connectionClosed, .protocolViolation: true
-        // A node returns this code if it is shutting down, or if it has closed the session.
-        case .sqlite: self.server?.extendedResultCode == FailureCode.abort
-        default: false
-        }
-    }
-
-    /// Whether nothing was committed, and the call or the transaction may succeed if it runs again. For example, the
-    /// leader has failed, another transaction held the write lock, or the call has timed out before it could run.
-    public var canBeRetried: Bool {
-        self.outcome == .notCommitted
-            && (self.isTemporary || [.deadlineExceeded, .noLeader, .tooManyRequests].contains(self.code))
-    }
-
-    /// Whether a transaction that failed with this error may succeed if it runs again immediately.
-    package var isTemporary: Bool {
-        if self.code == .transactionEnded {
-            return (self.underlyingError as? DqliteError)?.isTemporary ?? false
-        }
-        // A leader rolls back open transactions when it transfers its leadership.
-        return self.isAboutLeader || self.isBusy || self.server?.extendedResultCode == FailureCode.abortRollback
-    }
-}
 
 /// Decides whether, and when, a call is retried.
 struct Attempts: Sendable {
     let deadline: NIODeadline
+    let eventLoop: any EventLoop
+    var backoff: Backoff
     /// The background work to which a write belongs. Such a write also waits for space.
     var run: WorkerRun?
-    private var backoff: Backoff
     /// The error of the previous attempt if the node was busy.
-    private var wasBusy: DqliteError?
-    private var random = SystemRandomNumberGenerator()
+    var wasBusy: DqliteError?
 
-    init(until deadline: NIODeadline, policy: DqliteClientConfiguration.RetryPolicy) {
-        self.deadline = deadline
-        self.backoff = Backoff(policy)
-    }
-
-    /// Returns how long to wait before the next attempt, or `nil` if the call must not be retried or its deadline is
-    /// too close.
+    /// Waits for the next attempt. Returns `false` instead if the call must not be retried, or has no time left.
     ///
     /// - Parameter isIdempotent: Whether it is safe to run the request twice.
-    mutating func pause(after error: DqliteError, isIdempotent: Bool, now: NIODeadline) -> Duration? {
-        let isPassing =
-            error.isAboutLeader || error.isBusy || error.code == .tooManyRequests || self.run != nil && error.isFull
-        guard isPassing, isIdempotent || error.outcome == .notCommitted else { return nil }
+    mutating func pause(after error: DqliteError, isIdempotent: Bool) async -> Bool {
+        let reaction = error.reaction(of: self.run == nil ? .call : .callOfWork)
+        guard reaction != .fail, isIdempotent || error.outcome == .notCommitted else { return false }
         self.wasBusy = error.isBusy ? error : nil
-        return self.pause(now: now)
+        return await self.pause()
+    }
+
+    /// Waits for the next attempt. Returns `false` instead if the deadline is too close.
+    mutating func pause() async -> Bool {
+        var random = SystemRandomNumberGenerator()
+        let pause = self.backoff.next(using: &random)
+        guard self.eventLoop.now + TimeAmount(clamping: pause) < self.deadline else { return false }
+        await self.eventLoop.wait(for: pause)
+        return true
     }
 
     /// Returns the error of a call whose last attempt has failed. If that one had too little time to find out that the
@@ -62,26 +34,47 @@ struct Attempts: Sendable {
     func lastError(_ error: DqliteError) -> DqliteError {
         error.code == .deadlineExceeded && error.outcome == .notCommitted ? self.wasBusy ?? error : error
     }
+}
 
-    /// Returns how long to wait before running a transaction again, or `nil` if it must not run again or the deadline
-    /// is too close.
+extension DqliteClient {
+    /// Takes a lease on the leader and calls `send`, until `send` or `recover` returns a value instead of `nil`.
     ///
-    /// - Parameters:
-    ///   - error: The error of BEGIN, of COMMIT, or of a statement of the transaction.
-    ///   - hasBegun: Whether the transaction's closure has run.
-    mutating func pause(
-        after error: DqliteError, hasBegun: Bool, retry: DqliteTransactionRetry, now: NIODeadline
-    ) -> Duration? {
-        guard hasBegun else { return self.pause(after: error, isIdempotent: true, now: now) }
-        let mayRepeat = retry == .ifNotCommitted && error.outcome == .notCommitted && error.isTemporary
-        self.wasBusy = nil
-        return mayRepeat ? self.pause(now: now) : nil
+    /// `recover` receives the errors of the lease and of `send`, after the lease has ended. It throws to give up.
+    func retry<Value>(
+        _ attempts: inout Attempts, for use: CallLimits.Use, in database: String? = nil,
+        send: (MemberConnection.Lease, inout Attempts) async throws(DqliteError) -> Value?,
+        recover: (DqliteError, MemberConnection, inout Attempts) async throws(DqliteError) -> Value?
+    ) async throws(DqliteError) -> Value {
+        while true {
+            let leader = try await self.board.leader(until: attempts.deadline)
+            do throws(DqliteError) {
+                try attempts.run?.checkIsOwn(leader)
+                let lease = try await leader.lease(
+                    for: use, in: database ?? self.configuration.database, until: attempts.deadline)
+                // A session keeps its turn for as long as its lease exists.
+                defer { if use == .read || use == .write { lease.endTurn() } else { withExtendedLifetime(lease) {} } }
+                if let value = try await send(lease, &attempts) { return value }
+            } catch {
+                self.note(error, leader)
+                if let value = try await recover(error, leader, &attempts) { return value }
+            }
+        }
     }
 
-    /// Returns how long to wait before the next attempt, or `nil` if the deadline is too close.
-    mutating func pause(now: NIODeadline) -> Duration? {
-        let pause = self.backoff.next(using: &self.random)
-        return now + TimeAmount(clamping: pause) < self.deadline ? pause : nil
+    /// Calls `body` with new sessions on the leader until it throws or returns a value. `body` must close each
+    /// connection before it releases the lease, because the client monitors a leader only while leases exist.
+    func retryInSession<Value, Failure>(
+        _ attempts: inout Attempts, for use: CallLimits.Use = .session,
+        _ body: (MemberConnection.Lease, inout Attempts) async throws(Failure) -> Value?
+    ) async throws(DqliteError) -> Result<Value, Failure> {
+        try await self.retry(&attempts, for: use) { (session, attempts) async -> Result<Value, Failure>? in
+            do throws(Failure) {
+                return try await body(session, &attempts).map { .success($0) }
+            } catch { return .failure(error) }
+        } recover: { (error, _, attempts) async throws(DqliteError) in
+            guard await attempts.pause(after: error, isIdempotent: true) else { throw attempts.lastError(error) }
+            return nil
+        }
     }
 }
 

@@ -66,8 +66,8 @@ struct Dialer: Sendable {
         let response = try await requester.call(LeaderRequest(), deadline: link.now + TimeAmount(clamping: timeout))
         let leader = DqliteAddress(response.address)
         guard let database = self.probedDatabase, leader != nil, leader != address else { return leader }
-        // Only the leader opens a database.
         let session = Requester(link: link, configuration: self.configuration, sessionID: link.makeSession())
+        // Only the leader opens a database, so after an error, the address that the node has named counts.
         let opened = try? await session.call(
             OpenRequest(name: database), deadline: link.now + TimeAmount(clamping: timeout))
         session.post(CloseSessionRequest())

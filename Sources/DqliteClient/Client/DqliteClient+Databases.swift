@@ -111,24 +111,17 @@ extension DqliteClient {
     ) async throws(DqliteError) -> Value {
         do throws(DqliteError) {
             var attempts = try self.begin(options, onlyReads: isIdempotent)
-            let database = self.mainDatabase ?? self.configuration.database
-            while true {
-                let leader = try await self.board.leader(until: attempts.deadline)
-                var isSent = false
-                do throws(DqliteError) {
-                    let lease = try await leader.lease(for: .read, in: database, until: attempts.deadline)
-                    defer { lease.endTurn() }
-                    isSent = true
-                    return try await send(lease.connection, .init(timeout: attempts.deadline.timeout(from: self.now)))
-                } catch {
-                    self.note(error, leader)
-                    // Only the node knows what has become of a request that was sent.
-                    let error = isSent && !isIdempotent && error.server == nil ? error.with(outcome: .unknown) : error
-                    guard let pause = attempts.pause(after: error, isIdempotent: isIdempotent, now: self.now) else {
-                        throw error
-                    }
-                    await self.board.eventLoop.wait(for: pause)
-                }
+            var isSent = false
+            return try await self.retry(&attempts, for: .read, in: self.mainDatabase) {
+                (lease, attempts) async throws(DqliteError) -> Value? in
+                isSent = true
+                return try await send(lease.connection, .init(timeout: attempts.deadline.timeout(from: self.now)))
+            } recover: { (error, _, attempts) async throws(DqliteError) -> Value? in
+                // Only the node knows what has become of a request that was sent.
+                let error = isSent && !isIdempotent && error.server == nil ? error.with(outcome: .unknown) : error
+                isSent = false
+                guard await attempts.pause(after: error, isIdempotent: isIdempotent) else { throw error }
+                return nil
             }
         } catch {
             throw error.at(file: file, line: line)

@@ -2,16 +2,6 @@ import DqliteProtocol
 import Logging
 import NIOCore
 
-extension DqliteError {
-    /// Whether a leader may know more about a write than this error says.
-    var isResolvable: Bool {
-        guard self.code != .cancelled, self.code != .deadlineExceeded, self.code != .rowTooLarge else { return false }
-        // A node that stops interrupts the rows of a committed write.
-        return self.outcome == .unknown
-            || self.outcome == .committed && self.server?.extendedResultCode == FailureCode.interrupted
-    }
-}
-
 /// Learns the outcomes of writes whose responses were lost.
 extension DqliteClient {
     /// Sends a request, and returns its response.
@@ -30,26 +20,30 @@ extension DqliteClient {
     ) async throws(DqliteError) -> Value? {
         self.logger.debug("Asking for the outcome of a write", metadata: ["error": "\(loss)"])
         var options = options
-        options.write = write
-        options.write?.resolves = true
-        while self.now < attempts.deadline, let leader = try? await self.board.leader(until: attempts.deadline) {
+        options.context.write = write
+        options.context.write?.resolves = true
+        // Background work also asks a leader to which it may not write.
+        let run = attempts.run.take()
+        defer { attempts.run = run }
+        guard self.now < attempts.deadline else { throw loss }
+        // An error of the question says nothing about the write, so the caller gets `loss`.
+        let answer: Result<Value?, DqliteError>? = try? await self.retry(&attempts, for: .read) {
+            (lease, attempts) async throws(DqliteError) -> Result<Value?, DqliteError>? in
+            guard lease.connection.opened.clusterNumber == write.cluster else { return .failure(loss) }
             do throws(DqliteError) {
-                let lease = try await leader.lease(
-                    for: .read, in: self.configuration.database, until: attempts.deadline)
-                defer { lease.endTurn() }
-                guard lease.connection.opened.clusterNumber == write.cluster else { break }
-                return try await send(lease, options, attempts.deadline)
+                return .success(try await send(lease, options, attempts.deadline))
             } catch {
                 if error.server?.extendedResultCode == FailureCode.noReceipt {
-                    if error.outcome == .notCommitted { return nil }
-                    break
+                    return error.outcome == .notCommitted ? .success(nil) : .failure(loss)
                 }
-                if error.outcome == .committed, !error.isResolvable { throw error }
-                self.note(error, leader)
-                guard !Task.isCancelled, let pause = attempts.pause(now: self.now) else { break }
-                await self.board.eventLoop.wait(for: pause)
+                if error.outcome != .committed || error.reaction(of: .exactlyOnceWrite) == .resolve { throw error }
+                return .failure(error)
             }
+        } recover: { (_, _, attempts) async throws(DqliteError) in
+            guard !Task.isCancelled, await attempts.pause(), self.now < attempts.deadline else { throw loss }
+            return nil
         }
-        throw loss
+        guard let answer else { throw loss }
+        return try answer.get()
     }
 }

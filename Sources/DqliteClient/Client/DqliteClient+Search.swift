@@ -145,6 +145,7 @@ extension DqliteClient: Service {
         while !Task.isCancelled {
             if self.now >= nextRefresh {
                 nextRefresh = self.now + TimeAmount(clamping: self.configuration.refreshInterval)
+                // After an error, the known members stay until the next refresh.
                 if let servers = try? await leader.servers(timeout: self.configuration.probeTimeout), !servers.isEmpty {
                     self.board.set(servers)
                     members.yield(servers)
@@ -191,7 +192,7 @@ extension DqliteClient: Service {
         } catch {
             if Task.isCancelled { return nil }
             // Open results can use up the requests of a connection.
-            if error.code == .tooManyRequests || error.isBusy { return true }
+            if error.reaction(of: .call) == .retry { return true }
             self.logger.debug("The leader does not respond", metadata: ["address": "\(leader.address)"])
             self.board.note(error)
             leader.close(
@@ -207,13 +208,8 @@ extension DqliteClient: Service {
     private func isLeading(_ leader: MemberConnection) async throws(DqliteError) -> Bool {
         let timeout = self.configuration.livenessTimeout
         let result = await withTaskGroup(of: Result<Bool, DqliteError>.self) { group in
-            group.addTask {
-                do throws(DqliteError) {
-                    return .success(try await leader.isLeading(timeout: min(timeout, .seconds(86_400)) * 10))
-                } catch {
-                    return .failure(error)
-                }
-            }
+            let limit = min(timeout, .seconds(86_400)) * 10
+            group.addTask { await .of { () throws(DqliteError) in try await leader.isLeading(timeout: limit) } }
             group.addTask {
                 await self.board.eventLoop.wait(for: timeout)
                 while !Task.isCancelled, await self.isFollowed(leader.address) {
@@ -232,6 +228,7 @@ extension DqliteClient: Service {
         await withTaskGroup(of: Bool?.self) { group in
             for address in self.board.voters where address != leader {
                 group.addTask {
+                    // A member that cannot be reached has no say.
                     guard let link = try? await self.dialer.connect(to: address) else { return nil }
                     defer { link.close(DqliteError(.connectionClosed)) }
                     guard case .responded(let named) = await self.ask(link, at: address) else { return nil }

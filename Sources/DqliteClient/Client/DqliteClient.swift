@@ -130,7 +130,7 @@ public final class DqliteClient: DqliteQueryable {
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        if let telemetry = self.dialer.telemetry, !options.isMeasured {
+        if let telemetry = self.dialer.telemetry, !options.context.isMeasured {
             return try await telemetry.measure(.query, sql: query.sql, in: self.configuration.database, file, line) {
                 () async throws(DqliteError) in
                 try await self.query(query, options: options.measured, file: file, line: line)
@@ -150,7 +150,7 @@ public final class DqliteClient: DqliteQueryable {
     func queryLeader(
         _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        if !options.isProtected, let run = WorkerRun.current(for: self), !query.onlyReads {
+        if !options.context.isProtected, let run = WorkerRun.current(for: self), !query.onlyReads {
             return try await run.protect { () async throws(DqliteError) -> DqliteRowSequence in
                 try await self.queryLeader(query, run.patient(options), file, line)
             }
@@ -158,7 +158,8 @@ public final class DqliteClient: DqliteQueryable {
         var options = options
         // A follower can apply an entry before the leader does.
         if self.readers.isUsed {
-            options.minimumIndex = max(options.minimumIndex, self.dialer.floor.minimumIndex(isLocal: false))
+            options.context.minimumIndex = max(
+                options.context.minimumIndex, self.dialer.floor.minimumIndex(isLocal: false))
         }
         return try await self.attempt(query, options, file, line) {
             (lease, options, deadline) async throws(DqliteError) in
@@ -170,14 +171,14 @@ public final class DqliteClient: DqliteQueryable {
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        if !options.isProtected, let run = WorkerRun.current(for: self) {
+        if !options.context.isProtected, let run = WorkerRun.current(for: self) {
             let result = try await run.protect { () async throws(DqliteError) -> DqliteExecuteResult in
                 try await self.execute(query, options: run.patient(options), file: file, line: line)
             }
             try await run.stopIfRowIsDone(by: query, file, line)
             return result
         }
-        if let telemetry = self.dialer.telemetry, !options.isMeasured {
+        if let telemetry = self.dialer.telemetry, !options.context.isMeasured {
             return try await telemetry.measure(.execute, sql: query.sql, in: self.configuration.database, file, line) {
                 () async throws(DqliteError) in
                 try await self.execute(query, options: options.measured, file: file, line: line)
@@ -224,32 +225,23 @@ public final class DqliteClient: DqliteQueryable {
             var attempts = try self.begin(options, onlyReads: isIdempotent)
             let number = isIdempotent ? nil : self.readers.writes.begin()
             defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
-            while true {
-                let leader = try await self.board.leader(until: attempts.deadline)
+            var write: ExactlyOnceWrite?
+            return try await self.retry(&attempts, for: isIdempotent ? .read : .write) {
+                (lease, attempts) async throws(DqliteError) -> Value? in
                 var options = options
-                do throws(DqliteError) {
-                    try attempts.run?.checkIsOwn(leader)
-                    let lease = try await leader.lease(
-                        for: isIdempotent ? .read : .write, in: self.configuration.database, until: attempts.deadline)
-                    defer { lease.endTurn() }
-                    if !isIdempotent { options.write = lease.connection.makeWrite() }
-                    return try await send(lease, options, attempts.deadline)
-                } catch {
-                    self.note(error, leader)
-                    if let write = options.write, error.isResolvable {
-                        // Asking ends the exactly-once session of this connection.
-                        self.board.forget(leader)
-                        if let value = try await self.resolve(write, after: error, options, &attempts, send: send) {
-                            return value
-                        }
-                        guard self.now < attempts.deadline else { throw error.with(outcome: .notCommitted) }
-                        continue
-                    }
-                    guard let pause = attempts.pause(after: error, isIdempotent: isIdempotent, now: self.now) else {
-                        throw attempts.lastError(isIdempotent ? error.with(outcome: .notCommitted) : error)
-                    }
-                    await self.board.eventLoop.wait(for: pause)
+                if !isIdempotent { write = lease.connection.makeWrite() }
+                options.context.write = write
+                return try await send(lease, options, attempts.deadline)
+            } recover: { (error, leader, attempts) async throws(DqliteError) -> Value? in
+                guard let write = write.take(), error.reaction(of: .exactlyOnceWrite) == .resolve else {
+                    if await attempts.pause(after: error, isIdempotent: isIdempotent) { return nil }
+                    throw attempts.lastError(isIdempotent ? error.with(outcome: .notCommitted) : error)
                 }
+                // Asking ends the exactly-once session of this connection.
+                self.board.forget(leader)
+                let value = try await self.resolve(write, after: error, options, &attempts, send: send)
+                guard value != nil || self.now < attempts.deadline else { throw error.with(outcome: .notCommitted) }
+                return value
             }
         } catch {
             throw error.at(file: file, line: line, sql: query.sql)
@@ -269,42 +261,17 @@ public final class DqliteClient: DqliteQueryable {
         let session: MemberConnection.Lease
         do throws(DqliteError) {
             var attempts = try self.begin(options)
-            session = try await self.openSession(&attempts)
+            session = try await self.retryInSession(&attempts) { session, _ in session }.get()
         } catch {
             throw error.at(file: file, line: line)
         }
         defer { withExtendedLifetime(session) {} }
         self.readers.writes.beginSession(in: self.configuration.database)
         defer { self.readers.writes.endSession(in: self.configuration.database) }
-        do {
-            let value = try await body(session.connection)
-            await session.connection.close()
-            return value
-        } catch {
-            if let error = error as? DqliteError { self.noteLeadership(error, session.leader) }
-            await session.connection.close()
-            throw error
-        }
-    }
-
-    /// Opens a session with the leader. The caller must close its connection, and keep the lease until then, because
-    /// the client monitors a leader only while leases exist.
-    func openSession(_ attempts: inout Attempts, for use: CallLimits.Use = .session) async throws(DqliteError)
-        -> MemberConnection.Lease
-    {
-        while true {
-            let leader = try await self.board.leader(until: attempts.deadline)
-            do throws(DqliteError) {
-                try attempts.run?.checkIsOwn(leader)
-                return try await leader.lease(for: use, in: self.configuration.database, until: attempts.deadline)
-            } catch {
-                self.note(error, leader)
-                guard let pause = attempts.pause(after: error, isIdempotent: true, now: self.now) else {
-                    throw attempts.lastError(error)
-                }
-                await self.board.eventLoop.wait(for: pause)
-            }
-        }
+        let result = await Result.of { try await body(session.connection) }
+        if case .failure(let error as DqliteError) = result { self.noteLeadership(error, session.leader) }
+        await session.connection.close()
+        return try result.get()
     }
 
     // MARK: Deadlines and failures of the leader
@@ -315,14 +282,15 @@ public final class DqliteClient: DqliteQueryable {
         try OpenTransaction.check(self, onlyReads: onlyReads)
         if let problem = self.problem { throw DqliteError(.invalidConfiguration, message: problem) }
         let timeout = options.timeout ?? self.configuration.callTimeout
-        var attempts = Attempts(
-            until: options.deadline ?? self.now + TimeAmount(clamping: timeout), policy: self.configuration.retry)
-        if options.isProtected { attempts.run = WorkerRun.current(for: self) }
-        return attempts
+        return Attempts(
+            deadline: options.context.deadline ?? self.now + TimeAmount(clamping: timeout),
+            eventLoop: self.board.eventLoop,
+            backoff: Backoff(self.configuration.retry),
+            run: options.context.isProtected ? WorkerRun.current(for: self) : nil)
     }
 
     func note(_ error: DqliteError, _ leader: MemberConnection) {
-        guard error.isAboutLeader else { return }
+        guard error.reaction(of: .call) == .findLeader else { return }
         self.board.note(error)
         self.board.forget(leader, hint: error.leaderHint)
     }

@@ -18,6 +18,8 @@ struct ClusterSurvey: Sendable {
     var answers: [Answer] = []
     /// Why the other addresses have given no answer.
     var failures: [DqliteAddress: String] = [:]
+    /// Whether a node has rejected the caller, which lacks the permission.
+    var isDenied = false
     /// How much earlier than the leader's report the last attempt to reach a member has failed.
     var sinceFailures = Duration.zero
 
@@ -145,16 +147,16 @@ struct ClusterSurvey: Sendable {
             return "The leader at \(leader.address) does not respond. If it has failed, the others notice that within "
                 + "seconds. Otherwise, use an address at which it can be reached from here."
         }
-        func failing(_ text: String) -> String? {
-            let members = voters.filter { $0.health == .failing && $0.problem?.contains(text) == true }
+        func failing(_ problem: NodeProblem) -> String? {
+            let members = voters.filter { $0.health == .failing && problem.affects($0) }
             return members.isEmpty ? nil : members.map(\.address).joined(separator: " and ")
         }
         // These voters still vote and have all their data, so they need no recovery.
         let manual = #"See "A disk is full" in docs/operations.md."#
-        if let full = failing("cannot grow") {
+        if let full = failing(.cannotGrow) {
             return "The cluster serves no clients. Free some disk space on \(full). \(manual)"
         }
-        if let stuck = failing("cannot apply entries") ?? failing("cannot write a checkpoint") {
+        if let stuck = failing(.cannotApply) ?? failing(.cannotCheckpoint) {
             return "The cluster serves no clients. Free disk space or memory on \(stuck), and delete no data of a "
                 + "node. \(manual)"
         }

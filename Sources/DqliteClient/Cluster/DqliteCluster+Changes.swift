@@ -165,8 +165,8 @@ extension DqliteCluster {
                     try await body(status, connection)
                 }
             } catch {
-                var mayPass = error.isAboutLeader || error.server?.extendedResultCode == FailureCode.busy
-                // Somebody else may have changed the members at the same time.
+                var mayPass = error.reaction(of: .changeOfMembers) != .fail
+                // Somebody else may have changed the members at the same time. Without a status, `error` stands.
                 if !mayPass, error.server != nil, let now = try? await self.status() {
                     mayPass = now.members.map(\.id) != status.members.map(\.id)
                 }
@@ -177,7 +177,7 @@ extension DqliteCluster {
     }
 
     private static func pause() async throws(DqliteError) {
-        guard (try? await Task.sleep(for: .milliseconds(100))) != nil else { throw DqliteError(.cancelled) }
+        do { try await Task.sleep(for: .milliseconds(100)) } catch { throw DqliteError(.cancelled) }
     }
 
     fileprivate static func refusal(_ message: String) -> DqliteError {

@@ -2,7 +2,6 @@ import DqliteProtocol
 public import Logging
 public import NIOCore
 public import NIOPosix
-import Synchronization
 
 /// Shows and changes the members of a cluster.
 ///
@@ -55,7 +54,7 @@ public struct DqliteCluster: Sendable {
         for _ in 0..<2 { await self.ask(survey.unasked, &survey) }
         if survey.isAmbiguous, let leader = survey.best?.address {
             survey.sinceFailures = .milliseconds(500)
-            // The leader's clock advances in ticks.
+            // The leader's clock advances in ticks. The check below reports a cancellation.
             try? await Task.sleep(for: survey.sinceFailures + .milliseconds(200))
             survey.answers.removeAll { $0.address == leader }
             await self.ask([leader], &survey)
@@ -63,35 +62,28 @@ public struct DqliteCluster: Sendable {
         if Task.isCancelled { throw DqliteError(.cancelled) }
         if let status = survey.status { return status }
         let causes = self.addresses.map { "\n  \($0): \(survey.failures[$0] ?? "it is not in a cluster yet")" }
-        let isDenied = survey.failures.values.contains { $0.hasPrefix("not authorized") }
-        let summary = isDenied ? "the cluster does not admit this client" : "no member of a cluster responds"
+        let summary = survey.isDenied ? "the cluster does not admit this client" : "no member of a cluster responds"
         throw DqliteError(.connectFailed, message: summary + causes.joined())
     }
 
     /// Adds the answers from these addresses to a survey, in the order of the addresses.
     private func ask(_ addresses: [DqliteAddress], _ survey: inout ClusterSurvey) async {
-        let results = Results()
-        await withDiscardingTaskGroup { group in
+        let results = await withTaskGroup(of: (DqliteAddress, Result<NodeReport, DqliteError>).self) { group in
             for address in addresses {
-                group.addTask {
-                    do throws(DqliteError) {
-                        let report = try await self.report(of: address)
-                        results.reports.withLock { $0[address] = report }
-                    } catch {
-                        results.failures.withLock { $0[address] = Self.reason(for: error) }
-                    }
-                }
+                group.addTask { (address, await .of { () throws(DqliteError) in try await self.report(of: address) }) }
+            }
+            var results: [DqliteAddress: Result<NodeReport, DqliteError>] = [:]
+            for await (address, result) in group { results[address] = result }
+            return results
+        }
+        for address in addresses {
+            if case .success(let report) = results[address] {
+                survey.answers.append(.init(address: address, report: report))
+            } else if case .failure(let error) = results[address] {
+                survey.failures[address] = Self.reason(for: error)
+                if error.isDenied { survey.isDenied = true }
             }
         }
-        let reports = results.reports.withLock { $0 }
-        survey.answers += addresses.compactMap { address in reports[address].map { .init(address: address, report: $0) }
-        }
-        survey.failures.merge(results.failures.withLock { $0 }) { $1 }
-    }
-
-    private final class Results: Sendable {
-        let reports = Mutex<[DqliteAddress: NodeReport]>([:])
-        let failures = Mutex<[DqliteAddress: String]>([:])
     }
 
     func report(of address: DqliteAddress) async throws(DqliteError) -> NodeReport {
@@ -115,14 +107,9 @@ public struct DqliteCluster: Sendable {
     ) async throws(DqliteError) -> Value {
         let connection = try await DqliteConnection.connect(
             to: address, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger)
-        do {
-            let value = try await body(connection)
-            await connection.close()
-            return value
-        } catch {
-            await connection.close()
-            throw error
-        }
+        let result = await Result.of { () throws(DqliteError) in try await body(connection) }
+        await connection.close()
+        return try result.get()
     }
 
     /// Runs a closure with a connection to the leader that has opened no database.

@@ -66,6 +66,26 @@ public struct DqliteCallOptions: Hashable, Sendable {
     public var readConsistency: ReadConsistency?
     /// Whether a query also returns ``DqliteColumns/declaredTypes``.
     public var includesDeclaredTypes = false
+    var context = CallContext()
+
+    /// These options for the parts of a call that is measured.
+    var measured: DqliteCallOptions {
+        var options = self
+        options.context.isMeasured = true
+        return options
+    }
+
+    public init(timeout: Duration? = nil, readConsistency: ReadConsistency? = nil) {
+        self.timeout = timeout
+        self.readConsistency = readConsistency
+    }
+
+    /// Options that override nothing.
+    public static var defaults: DqliteCallOptions { DqliteCallOptions() }
+}
+
+/// The state of a call that the layers of the client pass to each other.
+struct CallContext: Hashable, Sendable {
     /// The end of the call if an earlier attempt has used some of its time.
     var deadline: NIODeadline?
     /// An entry that the statement must see, or zero.
@@ -86,19 +106,4 @@ public struct DqliteCallOptions: Hashable, Sendable {
     var isProtected = false
     /// Whether the call already has a span and counts in the metrics.
     var isMeasured = false
-
-    /// These options for the parts of a call that is measured.
-    var measured: DqliteCallOptions {
-        var options = self
-        options.isMeasured = true
-        return options
-    }
-
-    public init(timeout: Duration? = nil, readConsistency: ReadConsistency? = nil) {
-        self.timeout = timeout
-        self.readConsistency = readConsistency
-    }
-
-    /// Options that override nothing.
-    public static var defaults: DqliteCallOptions { DqliteCallOptions() }
 }

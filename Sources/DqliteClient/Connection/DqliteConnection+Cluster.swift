@@ -175,7 +175,7 @@ extension DqliteConnection {
             do throws(DqliteError) {
                 return try await self.ask(message, options, file, line)
             } catch {
-                guard error.server?.message == FailureResponse.unknownRequestMessage else { throw error }
+                guard error.cause == .unknownRequest else { throw error }
                 self.link.needsClusterRequest.store(true, ordering: .relaxed)
             }
         }

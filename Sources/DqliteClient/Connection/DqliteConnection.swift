@@ -176,15 +176,9 @@ public final class DqliteConnection: DqliteQueryable {
         let connection = try await Self.connect(
             to: address, database: database, configuration: configuration, eventLoopGroup: eventLoopGroup,
             logger: logger, file: file, line: line)
-        let result: Value
-        do {
-            result = try await body(connection)
-        } catch {
-            await connection.close()
-            throw error
-        }
+        let result = await Result.of { try await body(connection) }
         await connection.close()
-        return result
+        return try result.get()
     }
 
     /// Opens another session with the same node. The session has its own transactions, runs its statements
@@ -225,7 +219,7 @@ public final class DqliteConnection: DqliteQueryable {
         guard !self.isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         if self.link.endSession() {
             self.link.close(DqliteError(.connectionClosed, message: "the connection was closed"))
-            try? await self.link.closeFuture.get()
+            try? await self.link.closeFuture.get()  // The channel is closed even after an error.
         } else {
             // Other sessions use the channel. If this request fails, the session ends when the channel closes.
             _ = try? await self.requester.call(CloseSessionRequest(), ignoringCancellation: true)
@@ -297,7 +291,7 @@ public final class DqliteConnection: DqliteQueryable {
         _ operation: Telemetry.Operation, _ query: DqliteQuery, in transaction: TransactionState?,
         _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: () async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {
-        if let telemetry = self.link.telemetry, !options.isMeasured {
+        if let telemetry = self.link.telemetry, !options.context.isMeasured {
             return try await telemetry.measure(operation, sql: query.sql, in: self.database, file, line) {
                 () async throws(DqliteError) in
                 try await self.run(operation, query, in: transaction, options.measured, file, line, body)
@@ -334,7 +328,7 @@ public final class DqliteConnection: DqliteQueryable {
         _ queries: ArraySlice<DqliteQuery>, options: DqliteCallOptions, in transaction: TransactionState, file: String,
         line: Int
     ) async throws(DqliteError) -> [DqliteExecuteResult] {
-        if let telemetry = self.link.telemetry, !options.isMeasured {
+        if let telemetry = self.link.telemetry, !options.context.isMeasured {
             return try await telemetry.measure(.execute, sql: queries.first?.sql, in: self.database, file, line) {
                 () async throws(DqliteError) in
                 try await self.executeBatch(queries, options: options.measured, in: transaction, file: file, line: line)

@@ -27,6 +27,7 @@ extension DqliteError {
             code, outcome: outcome, message: failure.message,
             server: ServerInfo(extendedResultCode: failure.code, message: failure.message),
             leaderHint: DqliteAddress(failure.leaderAddress))
+        if failure.unknownRequest { self = self.with(cause: .unknownRequest) }
     }
 
     /// Creates the error for a Failure response that may be due to the request's deadline.

@@ -120,7 +120,7 @@ struct Requester: Sendable {
             do throws(DqliteError) {
                 return try await body(next)
             } catch {
-                guard next > lowest, error.server?.message == FailureResponse.unknownRevision else { throw error }
+                guard next > lowest, error.cause == .unknownRevision else { throw error }
                 next -= 1
                 self.link.limitRevision(of: Message.anyKind, to: next)
             }
@@ -206,7 +206,7 @@ struct Requester: Sendable {
 
     /// Returns `nil` for a request that may wait forever.
     private func timeLimit(_ options: DqliteCallOptions) -> Duration? {
-        options.awaitsChange ? nil : options.timeout ?? self.configuration.callTimeout
+        options.context.awaitsChange ? nil : options.timeout ?? self.configuration.callTimeout
     }
 
     /// - Parameter timeout: The time limit in the envelope.
@@ -252,15 +252,16 @@ struct Requester: Sendable {
             request.anyBody = message.anyBody
             if Message.needsDatabase { request.database = self.database }
             request.wantsDeclaredTypes = options.includesDeclaredTypes
-            options.write?.mark(&request)
+            options.context.write?.mark(&request)
             request.sendsHeartbeats =
-                self.sendsHeartbeats && (self.inTransaction || self.mayBeInTransaction || options.beginsTransaction)
+                self.sendsHeartbeats
+                && (self.inTransaction || self.mayBeInTransaction || options.context.beginsTransaction)
             let consistency = consistency ?? self.configuration.readConsistency
             if self.servesLocalReads, Message.needsDatabase {
-                request.minimumCommitIndex = max(options.minimumIndex, consistency?.tokenIndex ?? 0)
+                request.minimumCommitIndex = max(options.context.minimumIndex, consistency?.tokenIndex ?? 0)
                 request.wantsCommitIndex = self.link.floor != nil
-                request.holdsSnapshot = options.holdsSnapshot
-                request.awaitsChange = options.awaitsChange && Message.anyKind != .awaitChange
+                request.holdsSnapshot = options.context.holdsSnapshot
+                request.awaitsChange = options.context.awaitsChange && Message.anyKind != .awaitChange
             }
             switch consistency?.base {
             case nil: break

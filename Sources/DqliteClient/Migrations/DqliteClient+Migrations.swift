@@ -57,6 +57,7 @@ extension DqliteClient {
 
     /// Usually, there is nothing to apply. This finds that out without acquiring the write lock.
     private func mayHaveStep(of plan: MigrationPlan, until deadline: NIODeadline) async throws(DqliteError) -> Bool {
+        // After an error, the step reads the history again, and reports it.
         guard let history = try? await MigrationHistory(of: self.onLeader, options: self.options(until: deadline))
         else { return true }
         return try plan.next(after: history) != nil
@@ -66,23 +67,23 @@ extension DqliteClient {
     private func runNextStep(
         of plan: MigrationPlan, _ attempts: inout Attempts, _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
-        while true {
-            progress.wait()
-            let session = try await self.openSession(&attempts)
-            defer { withExtendedLifetime(session) {} }
+        progress.wait()
+        return try await self.retryInSession(&attempts) {
+            (session, attempts) async throws(DqliteError) -> MigrationPlan.Step?? in
             do throws(DqliteError) {
                 let step = try await self.runNextStep(
                     of: plan, on: session.connection, until: attempts.deadline, progress)
                 await session.connection.close()
-                return step
+                return .some(step)
             } catch {
                 self.note(error, session.leader)
                 await session.connection.close()
                 // The next attempt reads which migrations are applied, so it does not matter whether this one was.
-                guard error.isTemporary, let pause = attempts.pause(now: self.now) else { throw error }
-                await self.board.eventLoop.wait(for: pause)
+                guard error.reaction(of: .transaction) != .fail, await attempts.pause() else { throw error }
+                progress.wait()
+                return .none
             }
-        }
+        }.get()
     }
 
     private func runNextStep(
@@ -121,7 +122,7 @@ extension DqliteClient {
             do throws(DqliteError) {
                 try await self.checkForeignKeys(of: nil, in: transaction, until: deadline)
             } catch {
-                guard error.isForeignKeyMismatch else { throw error }
+                guard error.cause == .foreignKeyMismatch else { throw error }
                 // SQLite accepts a key whose parent columns are not unique, but cannot check its table.
                 self.logger.warning(
                     "A migration leaves a foreign key that cannot be checked",
@@ -131,7 +132,7 @@ extension DqliteClient {
                     do throws(DqliteError) {
                         try await self.checkForeignKeys(of: table, in: transaction, until: deadline)
                     } catch {
-                        guard error.isForeignKeyMismatch else { throw error }
+                        guard error.cause == .foreignKeyMismatch else { throw error }
                     }
                 }
             }
@@ -173,8 +174,4 @@ private struct ForeignKeyViolation: DqliteRecord {
         self.rowID = try row.decode()
         self.parent = try row.decode()
     }
-}
-
-extension DqliteError {
-    fileprivate var isForeignKeyMismatch: Bool { self.message?.hasPrefix("foreign key mismatch") == true }
 }

@@ -31,13 +31,8 @@ final class SharedMigrations: Sendable {
     }
 
     private func run(_ job: Job, with client: DqliteClient) async {
-        var result = Result<Void, DqliteError>.success(())
-        do throws(DqliteError) {
-            try await client.migrate(job.migrations)
-        } catch {
-            if Task.isCancelled { return }
-            result = .failure(error)
-        }
+        let result = await Result.of { () throws(DqliteError) in try await client.migrate(job.migrations) }
+        if case .failure = result, Task.isCancelled { return }
         let waiters = self.waiters.withLock { $0?.removeValue(forKey: job) } ?? [:]
         if waiters.isEmpty, case .failure(let error) = result {
             client.logger.warning(

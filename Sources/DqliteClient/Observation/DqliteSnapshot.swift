@@ -37,7 +37,7 @@ public final class DqliteSnapshot: DqliteQueryable {
         }
         var own = self.options
         (own.timeout, own.includesDeclaredTypes) = (options.timeout ?? own.timeout, options.includesDeclaredTypes)
-        own.holdsSnapshot = true
+        own.context.holdsSnapshot = true
         var hasher = Hasher()
         hasher.combine(query)
         defer { self.summary.withLock { $0?.digest &+= hasher.finalize() } }
@@ -49,7 +49,7 @@ public final class DqliteSnapshot: DqliteQueryable {
             for row in rows { row.hash(into: &hasher) }
             return DqliteRowSequence(columns: result.columns, rows: rows)
         } catch {
-            if error.isAboutMember || error.code == .clientIsShutDown {
+            if error.reaction(of: .readOnMember) != .fail || error.code == .clientIsShutDown {
                 self.summary.withLock { $0?.interruption = error }
             }
             hasher.combine(error.message)
@@ -71,7 +71,7 @@ public final class DqliteSnapshot: DqliteQueryable {
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        guard options.isReadOnly else {
+        guard options.context.isReadOnly else {
             throw DqliteError(
                 .transactionInProgress,
                 message: "a live query can only read; use withReadOnlyTransaction, or run the queries on the snapshot",

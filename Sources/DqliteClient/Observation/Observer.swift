@@ -114,10 +114,9 @@ final class Observer<Value> {
         // A new session may be on another node, so its first snapshot includes every committed entry.
         var options = DqliteCallOptions(
             timeout: self.observation.options.timeout, readConsistency: isNew ? .local(maximumLag: .zero) : .local)
-        options.minimumIndex = self.client.dialer.floor.minimumIndex(isLocal: session.link.isLocal)
+        options.context.minimumIndex = self.client.dialer.floor.minimumIndex(isLocal: session.link.isLocal)
         let (snapshot, start) = (DqliteSnapshot(on: session, options: options), self.client.now)
-        let result: Result<Value, any Error>
-        do { result = .success(try await self.observation.body(snapshot)) } catch { result = .failure(error) }
+        let result = await Result.of { try await self.observation.body(snapshot) }
         let summary = snapshot.end()
         try Task.checkCancellation()
         if let reason = summary.interruption {
@@ -125,7 +124,7 @@ final class Observer<Value> {
             throw Interruption(reason: reason)
         }
         let value = try result.get()
-        options.awaitsChange = true
+        options.context.awaitsChange = true
         if session.opened.has(.awaitChange) {
             self.change = try session.requester.send(AwaitChangeRequest(), options: options)
         } else {
@@ -164,7 +163,7 @@ final class Observer<Value> {
         if let session = self.session { return session.address }
         let timeout = TimeAmount(clamping: self.client.readers.livenessTimeout)
         if !Self.isLeadersTurn(after: failures) {
-            // During an election, no member can confirm its data.
+            // During an election, no member can confirm its data. If the wait fails, the member reports the error.
             if failures > 0 { _ = try? await self.client.board.leader(until: self.client.now + timeout) }
             if let address = self.client.readers.address() { return address }
         }
@@ -182,20 +181,16 @@ final class Observer<Value> {
         {
             self.client.note(error, leader)
         }
-        guard let pause = attempts.pause(now: self.client.now) else {
-            guard error.isAboutLeader || error.code == .noLeader else { throw error }
-            throw DqliteError(
-                .noLeader, message: "the live query is cut off: no node could confirm in time that its data is current",
-                underlyingError: error, file: self.observation.file, line: self.observation.line)
-        }
-        await self.client.board.eventLoop.wait(for: pause)
+        if await attempts.pause() { return }
+        guard error.reaction(of: .liveQuery) == .findLeader || error.code == .noLeader else { throw error }
+        throw DqliteError(
+            .noLeader, message: "the live query is cut off: no node could confirm in time that its data is current",
+            underlyingError: error, file: self.observation.file, line: self.observation.line)
     }
 
     private func interruptible<Result>(_ body: () async throws(DqliteError) -> Result) async throws -> Result {
         do throws(DqliteError) { return try await body() } catch {
-            if error.isAboutMember || [.noLeader, .deadlineExceeded].contains(error.code) {
-                throw Interruption(reason: error)
-            }
+            if error.reaction(of: .liveQuery) != .fail { throw Interruption(reason: error) }
             throw error.at(file: self.observation.file, line: self.observation.line)
         }
     }

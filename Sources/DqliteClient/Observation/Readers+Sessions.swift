@@ -39,9 +39,11 @@ extension Readers {
             return false
         }
         var options = DqliteCallOptions(timeout: self.livenessTimeout * 3, readConsistency: .local(maximumLag: .zero))
-        (options.minimumIndex, options.isMeasured) = (self.dialer.floor.minimumIndex(isLocal: false), true)
+        options.context.minimumIndex = self.dialer.floor.minimumIndex(isLocal: false)
+        options.context.isMeasured = true
         // The node could answer a plain read on its event loop, ahead of a report that is queued there.
         options.includesDeclaredTypes = true
+        // After an error, the caller assumes that the rows have changed.
         return (try? await first.value("SELECT 1", as: Int.self, options: options)) != nil
     }
 
@@ -52,7 +54,7 @@ extension Readers {
     private func monitor(_ first: DqliteConnection) async -> DqliteError {
         var options = DqliteCallOptions(
             timeout: self.livenessTimeout * 3, readConsistency: .local(maximumLag: Self.checkInterval / 2))
-        (options.minimumIndex, options.isMeasured) = (1, true)
+        (options.context.minimumIndex, options.context.isMeasured) = (1, true)
         var checks = 0
         while true {
             await self.board.eventLoop.wait(for: Self.checkInterval)

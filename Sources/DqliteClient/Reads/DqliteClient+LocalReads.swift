@@ -24,6 +24,7 @@ extension DqliteClient {
     package var onLeader: DqliteClient { self.readConsistency == nil ? self : self.reading(.linearizable) }
 
     /// Makes local reads see a change whose response had no commit index. The response to any query has one.
+    /// The change has succeeded, so an error of this query must not fail its call.
     func noteChange() async { _ = try? await self.onLeader.value("SELECT 1", as: Int.self) }
 
     /// Returns `true` for a local read, and for a stale read if a node runs in this process.
@@ -45,14 +46,14 @@ extension DqliteClient {
             do throws(DqliteError) {
                 if let rows = try await self.queryMember(query, options, until: deadline, file, line) { return rows }
             } catch {
-                guard error.isAboutMember else { throw error }
+                guard error.reaction(of: .readOnMember) != .fail else { throw error }
                 hasFailed = true
             }
-            onLeader.deadline = deadline
+            onLeader.context.deadline = deadline
         } catch {
             throw error.at(file: file, line: line, sql: query.sql)
         }
-        onLeader.minimumIndex = options.readConsistency?.tokenIndex ?? 0
+        onLeader.context.minimumIndex = options.readConsistency?.tokenIndex ?? 0
         let rows = try await self.queryLeader(query, onLeader, file, line)
         // Without a leader, the member may still be able to run reads that accept older data.
         if hasFailed { self.readers.pause() }
@@ -71,11 +72,11 @@ extension DqliteClient {
             let isLocal = lease.connection.link.isLocal
             guard let freshness = self.dialer.floor.freshness(for: consistency, isLocal: isLocal) else { return nil }
             var options = options
-            options.minimumIndex = freshness.minimumIndex
+            options.context.minimumIndex = freshness.minimumIndex
             return try await lease.connection.query(
                 query, options: options, in: nil, lease: lease, deadline: deadline, file: file, line: line)
         } catch {
-            if error.isAboutMember { self.readers.avoid(member.address) }
+            if error.reaction(of: .readOnMember) != .fail { self.readers.avoid(member.address) }
             throw error
         }
     }

@@ -157,13 +157,3 @@ final class Readers: Sendable {
         member.retire()
     }
 }
-
-extension DqliteError {
-    /// Whether another member, or the same one a little later, may be able to run a read that has failed.
-    var isAboutMember: Bool {
-        // A node returns the last two codes while it installs a snapshot, and when it stops.
-        self.isTemporary || self.code == .tooManyRequests
-            || [FailureCode.cannotOpen, FailureCode.interrupted].contains(self.server?.extendedResultCode)
-                && self.code == .sqlite
-    }
-}

@@ -32,76 +32,78 @@ extension DqliteClient {
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        if let telemetry = self.dialer.telemetry, !options.isMeasured {
+        if let telemetry = self.dialer.telemetry, !options.context.isMeasured {
             return try await telemetry.measure(.transaction, sql: nil, in: self.configuration.database, file, line) {
                 try await self.withTransaction(
                     mode, retry: retry, options: options.measured, file: file, line: line, body)
             }
         }
-        let options = options.isReadOnly ? options : WorkerRun.current(for: self)?.patient(options) ?? options
-        var attempts: Attempts
+        let options = options.context.isReadOnly ? options : WorkerRun.current(for: self)?.patient(options) ?? options
+        let end: Result<Value, any Error>
         do throws(DqliteError) {
-            attempts = try self.begin(options, onlyReads: options.isReadOnly)
+            var attempts = try self.begin(options, onlyReads: options.context.isReadOnly)
+            let number = options.context.isReadOnly ? nil : self.readers.writes.begin()
+            defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
+            end = try await self.retryInSession(&attempts, for: mode == .deferred ? .session : .lockingSession) {
+                try await self.transact(mode, retry, options, in: $0, &$1, file, line, body)
+            }
         } catch {
             throw error.at(file: file, line: line)
         }
-        let number = options.isReadOnly ? nil : self.readers.writes.begin()
-        defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
-        while true {
-            let session: MemberConnection.Lease
-            do throws(DqliteError) {
-                session = try await self.openSession(&attempts, for: mode == .deferred ? .session : .lockingSession)
-            } catch {
-                throw error.at(file: file, line: line)
-            }
-            defer { withExtendedLifetime(session) {} }
-            var state: TransactionState?
-            var result: Value?
-            var commit = options
-            (commit.write, commit.beginDeadline) = (session.connection.makeWrite(), attempts.deadline)
-            do {
-                let value = try await session.connection.withTransaction(
-                    mode, retry: .never, options: commit, file: file, line: line
-                ) { transaction in
-                    session.endWait()
-                    state = transaction.state
-                    var open = OpenTransaction.current
-                    if !options.isReadOnly { open.append(OpenTransaction(client: self, state: transaction.state)) }
-                    let value = try await OpenTransaction.$current.withValue(open) { try await body(transaction) }
-                    result = value
-                    commit.write?.floor = transaction.connection.link.appliedIndex
-                    return value
-                }
-                await session.connection.close()
-                return value
-            } catch {
-                // Ignore errors of other databases that the closure uses.
-                guard var reason = error as? DqliteError, state == nil || reason.transactionID == state?.id else {
-                    await session.connection.close()
-                    throw error
-                }
-                self.noteLeadership(reason, session.leader)
-                await session.connection.close()
-                session.endTurn()
-                if let result, let write = commit.write, reason.isResolvable, state?.isInDoubt == false {
-                    if try await self.isCommitted(write, after: reason, options, file, line) { return result }
-                    reason = reason.with(outcome: .notCommitted)
-                }
-                guard let pause = attempts.pause(after: reason, hasBegun: state != nil, retry: retry, now: self.now)
-                else { throw attempts.lastError(reason).at(file: reason.file, line: reason.line) }
-                await self.board.eventLoop.wait(for: pause)
-            }
-        }
+        return try end.get()
     }
 
-    /// Returns whether a COMMIT whose response was lost has succeeded. Throws `loss` if the client cannot learn this.
-    private func isCommitted(
-        _ write: ExactlyOnceWrite, after loss: DqliteError, _ options: DqliteCallOptions, _ file: String, _ line: Int
-    ) async throws(DqliteError) -> Bool {
-        // The closure may have used up the time of the call.
-        var attempts = try self.begin(options)
-        let send = self.executing("COMMIT", file, line)
-        return try await self.resolve(write, after: loss, options, &attempts, send: send) != nil
+    /// Runs a transaction once, and closes its session. Returns `nil` after a pause if it has to run again.
+    private func transact<Value>(
+        _ mode: DqliteTransaction.Mode, _ retry: DqliteTransactionRetry, _ options: DqliteCallOptions,
+        in session: MemberConnection.Lease, _ attempts: inout Attempts, _ file: String, _ line: Int,
+        _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value? {
+        var state: TransactionState?
+        var result: Value?
+        var commit = options
+        (commit.context.write, commit.context.beginDeadline) = (session.connection.makeWrite(), attempts.deadline)
+        do {
+            try await session.connection.withTransaction(mode, retry: .never, options: commit, file: file, line: line) {
+                transaction in
+                session.endWait()
+                state = transaction.state
+                var open = OpenTransaction.current
+                if !options.context.isReadOnly { open.append(OpenTransaction(client: self, state: transaction.state)) }
+                let value = try await OpenTransaction.$current.withValue(open) { try await body(transaction) }
+                result = value
+                commit.context.write?.floor = transaction.connection.link.appliedIndex
+            }
+            await session.connection.close()
+            return result
+        } catch {
+            // Ignore errors of other databases that the closure uses.
+            guard var reason = error as? DqliteError, state == nil || reason.transactionID == state?.id else {
+                await session.connection.close()
+                throw error
+            }
+            self.noteLeadership(reason, session.leader)
+            await session.connection.close()
+            session.endTurn()
+            if let result, let write = commit.context.write, reason.reaction(of: .exactlyOnceWrite) == .resolve,
+                state?.isInDoubt == false
+            {
+                // The closure may have used up the time of the call.
+                var fresh = try self.begin(options)
+                let send = self.executing("COMMIT", file, line)
+                if try await self.resolve(write, after: reason, options, &fresh, send: send) != nil { return result }
+                reason = reason.with(outcome: .notCommitted)
+            }
+            if state == nil {
+                if await attempts.pause(after: reason, isIdempotent: true) { return nil }
+                throw attempts.lastError(reason).at(file: reason.file, line: reason.line)
+            }
+            attempts.wasBusy = nil
+            guard retry == .ifNotCommitted, reason.outcome == .notCommitted, reason.reaction(of: .transaction) != .fail,
+                await attempts.pause()
+            else { throw reason }
+            return nil
+        }
     }
 }
 

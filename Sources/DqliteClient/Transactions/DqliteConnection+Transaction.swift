@@ -33,7 +33,7 @@ extension DqliteConnection {
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        if let telemetry = self.link.telemetry, !options.isMeasured {
+        if let telemetry = self.link.telemetry, !options.context.isMeasured {
             return try await telemetry.measure(.transaction, sql: nil, in: self.database, file, line) {
                 try await self.withTransaction(
                     mode, retry: retry, options: options.measured, file: file, line: line, body)
@@ -50,8 +50,8 @@ extension DqliteConnection {
         defer { if self.heartbeatInterval != nil { self.link.heartbeats.end() } }
         do throws(DqliteError) {
             var options = options
-            (options.write, options.beginsTransaction) = (nil, true)
-            if let deadline = options.beginDeadline { options.timeout = deadline.timeout(from: self.link.now) }
+            (options.context.write, options.context.beginsTransaction) = (nil, true)
+            if let deadline = options.context.beginDeadline { options.timeout = deadline.timeout(from: self.link.now) }
             _ = try await self.send(DqliteQuery(unsafeSQL: mode.rawValue), options: options, file: file, line: line)
         } catch {
             // The node may have run BEGIN even though no response arrived.
@@ -63,7 +63,7 @@ extension DqliteConnection {
         let result: Value
         do {
             result = try await body(
-                DqliteTransaction(connection: self, state: state, ownsSession: options.beginDeadline != nil))
+                DqliteTransaction(connection: self, state: state, ownsSession: options.context.beginDeadline != nil))
             if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(state) }
         } catch {
             let cause = self.finish(state)

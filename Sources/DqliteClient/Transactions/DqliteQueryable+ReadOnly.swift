@@ -18,7 +18,7 @@ extension DqliteQueryable {
         line: Int = #line, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         var readOnly = options
-        readOnly.isReadOnly = true
+        readOnly.context.isReadOnly = true
         return try await self.withTransaction(.deferred, retry: retry, options: readOnly, file: file, line: line) {
             try await $0.withoutWrites(options.measured, file, line, body)
         }

@@ -1,4 +1,3 @@
-import DqliteProtocol
 import Logging
 import NIOCore
 import Synchronization
@@ -83,10 +82,11 @@ package final class WorkerRun: Sendable {
                 return !self.isEnding
             } catch {
                 if self.isEnding { break }
-                guard let error = error as? DqliteError, error.mayPass else { throw error }
+                guard let error = error as? DqliteError, error.reaction(of: .work) != .fail else { throw error }
                 self.client.logger.warning(
                     "The work on the leader has failed; running it again", metadata: ["error": "\(error)"])
-                let pause = error.isFull ? Self.pauseWithoutSpace : backoff.next(using: &random)
+                let isFull = error.reaction(of: .work) == .waitForSpace
+                let pause = isFull ? Self.pauseWithoutSpace : backoff.next(using: &random)
                 await self.client.board.eventLoop.wait(for: pause)
             }
         }
@@ -160,7 +160,7 @@ package final class WorkerRun: Sendable {
     func patient(_ options: DqliteCallOptions) -> DqliteCallOptions {
         var options = options
         options.timeout = options.timeout ?? max(Self.writeTimeout, self.client.configuration.callTimeout)
-        options.isProtected = true
+        options.context.isProtected = true
         return options
     }
 
@@ -178,9 +178,7 @@ package final class WorkerRun: Sendable {
     ) async throws(DqliteError) -> Value {
         if Task.isCancelled, self.phase == .running || self.phase == .over { return try await write() }
         // Only an unstructured task is not canceled together with its caller, which waits for it here.
-        let task = Task { () -> Result<Value, DqliteError> in
-            do throws(DqliteError) { return .success(try await write()) } catch { return .failure(error) }
-        }
+        let task = Task { await Result<Value, DqliteError>.of(write) }
         let result = await withTaskCancellationHandler {
             await task.value
         } onCancel: {
@@ -208,15 +206,4 @@ package final class WorkerRun: Sendable {
             .cancelled, outcome: .committed, message: "the statement is committed, and the work on this leader ends",
             sql: query.sql, file: file, line: line)
     }
-}
-
-extension DqliteError {
-    /// Whether work that has failed with this error may succeed if it starts again, whatever has been committed.
-    fileprivate var mayPass: Bool {
-        self.isTemporary || [.deadlineExceeded, .noLeader, .tooManyRequests, .clientIsShutDown].contains(self.code)
-            || self.server?.extendedResultCode == FailureCode.interrupted || self.isFull
-    }
-
-    /// Whether a disk is full, or the node has reached a limit.
-    var isFull: Bool { self.code == .sqlite && self.server?.extendedResultCode == FailureCode.full }
 }

@@ -1,0 +1,61 @@
+import DqliteProtocol
+
+extension DqliteError {
+    /// The kind of work that has failed.
+    enum Caller {
+        case call, transaction, changeOfMembers, readOnMember, liveQuery, program, exactlyOnceWrite
+        /// The closure of a ``WorkerRun``, and a write in it.
+        case work, callOfWork
+    }
+
+    /// The next step of a caller after an error.
+    enum Reaction {
+        case fail, retry, waitForSpace
+        /// Search for the leader and retry, because the node has failed, is shutting down, or is not the leader.
+        case findLeader
+        /// Ask the leader, which may know more about the write than the error says.
+        case resolve
+    }
+
+    /// Returns what a caller does next. Before it repeats a write, it must also check the ``outcome`` (rule 35).
+    func reaction(of caller: Caller) -> Reaction {
+        let (code, result) = (self.code, self.server?.extendedResultCode)
+        let rejection = code == .sqlite ? result : nil
+        // A node that stops interrupts its statements, even the rows of a committed write.
+        let isInterrupted = result == FailureCode.interrupted
+        let isInDoubt = self.outcome == .unknown || self.outcome == .committed && isInterrupted
+        switch code {
+        case .cancelled, .deadlineExceeded, .rowTooLarge: break
+        case _ where caller == .exactlyOnceWrite && isInDoubt: return .resolve
+        case .notLeader, .leadershipLost, .connectFailed, .connectionClosed, .protocolViolation: return .findLeader
+        // A node returns this code if it is shutting down, or if it has closed the session.
+        case _ where rejection == FailureCode.abort: return .findLeader
+        case _ where rejection == FailureCode.full && (caller == .work || caller == .callOfWork): return .waitForSpace
+        default: break
+        }
+        // A leader rolls back open transactions when it transfers its leadership.
+        var isTemporary = self.isBusy || result == FailureCode.abortRollback
+        if code == .transactionEnded { isTemporary = (self.underlyingError as? DqliteError)?.isTemporary ?? false }
+        let (isLate, isCrowded) = (code == .deadlineExceeded || code == .noLeader, code == .tooManyRequests)
+        // A node cannot open a database while it installs a snapshot.
+        let isAway = rejection == FailureCode.cannotOpen || rejection == FailureCode.interrupted
+        let mayPass =
+            switch caller {
+            case .call, .exactlyOnceWrite, .callOfWork: self.isBusy || isCrowded
+            case .transaction: isTemporary
+            case .changeOfMembers: result == FailureCode.busy
+            case .readOnMember: isTemporary || isCrowded || isAway
+            case .liveQuery: isTemporary || isCrowded || isAway || isLate
+            case .program: isTemporary || isCrowded || isLate
+            case .work: isTemporary || isCrowded || isLate || isInterrupted || code == .clientIsShutDown
+            }
+        return mayPass ? .retry : .fail
+    }
+
+    /// Whether nothing was committed, and the call or the transaction may succeed if it runs again. For example, the
+    /// leader has failed, another transaction held the write lock, or the call has timed out before it could run.
+    public var canBeRetried: Bool { self.outcome == .notCommitted && self.reaction(of: .program) != .fail }
+
+    /// Whether a transaction that failed with this error may succeed if it runs again immediately.
+    package var isTemporary: Bool { self.reaction(of: .transaction) != .fail }
+}

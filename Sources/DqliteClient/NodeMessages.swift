@@ -1,0 +1,37 @@
+import DqliteProtocol
+
+// Only this file reads the words of messages: those of SQLite, and those for which released nodes send no field.
+
+extension DqliteError {
+    /// The reason for a rejection, if its code has several.
+    enum Cause { case unknownRequest, unknownRevision, notAuthorized, requiresTLS, missingName, foreignKeyMismatch }
+
+    /// The constraint that the statement violates. For a UNIQUE, PRIMARY KEY, or NOT NULL constraint, these are its
+    /// columns, such as `sale.number` or `sale.year, sale.number`. For a CHECK constraint, it is the name or the
+    /// expression. SQLite does not report which foreign key is violated, so the value is `nil` then.
+    public var violatedConstraint: String? {
+        guard self.isConstraintViolation, let message = self.server?.message else { return nil }
+        return message.firstRange(of: " constraint failed: ").map { String(message[$0.upperBound...]) }
+    }
+}
+
+extension DqliteError.ServerInfo {
+    var causeInMessage: DqliteError.Cause? {
+        let (message, isDenied) = (self.message, self.extendedResultCode == FailureCode.notAuthorized)
+        if message == FailureResponse.unknownRequestMessage { return .unknownRequest }
+        if message == FailureResponse.unknownRevision { return .unknownRevision }
+        if isDenied, message.hasPrefix("not authorized: ") { return .notAuthorized }
+        if isDenied, message.hasPrefix("the node requires TLS") { return .requiresTLS }
+        if message.hasPrefix("no such table: ") || message.hasPrefix("no such column: ") { return .missingName }
+        return message.hasPrefix("foreign key mismatch") ? .foreignKeyMismatch : nil
+    }
+}
+
+/// A problem that a node reports about itself.
+enum NodeProblem: String {
+    case cannotGrow = "cannot grow"
+    case cannotApply = "cannot apply entries"
+    case cannotCheckpoint = "cannot write a checkpoint"
+
+    func affects(_ member: DqliteClusterStatus.Member) -> Bool { member.problem?.contains(self.rawValue) == true }
+}
