@@ -5,7 +5,7 @@
 struct BackupTimer: Sendable {
     /// The longest time between two looks at the directory, and the first pause after a failure.
     static let period = Duration.seconds(60)
-    private static let longestRetryPause = Duration.seconds(3600)
+    private static let backoff = Backoff(first: Self.period, longest: .seconds(3600))
     /// How far a backup may be in the future before its age counts as unknown.
     private static let clockTolerance = Duration.seconds(300)
 
@@ -47,7 +47,7 @@ struct BackupTimer: Sendable {
 
     /// Postpones the next attempt, for twice as long after each failure.
     mutating func failed(now: ContinuousClock.Instant) {
-        let pause = min(self.retry.map { $0.pause * 2 } ?? Self.period, Self.longestRetryPause, self.interval)
+        let pause = min(Self.backoff.pause(after: self.retry?.pause), self.interval)
         self.retry = (now + pause, pause)
     }
 }

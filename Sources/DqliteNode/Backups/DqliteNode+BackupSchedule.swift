@@ -20,10 +20,8 @@ extension DqliteNode {
         guard let directory = settings.directory else { return }
         self.backupTimer.withLock { $0 = $0 ?? BackupTimer(interval: settings.interval) }
         while true {
-            guard let cluster = member.driver.view.configuration.cluster else {
-                try await Task.sleep(for: .milliseconds(100))
-                continue
-            }
+            try await member.state.wait(until: { $0.view.configuration.cluster != nil })
+            guard let cluster = member.state.current.view.configuration.cluster else { continue }
             let folder = BackupFolder(directory: directory, cluster: cluster.description, node: member.id.rawValue)
             do {
                 try await self.backUpIfDue(in: folder, member)
@@ -60,7 +58,7 @@ extension DqliteNode {
             member.driver.view.configuration[member.id]?.role != .spare, let node = self.clients.withLock({ $0 })
         else { return }
         // A lagging node might not know all databases, and must not keep the lock from the others while it waits.
-        try await Self.waitForCommittedChanges(node)
+        try await node.cluster.waitUntilCurrent(atMost: Self.leaderTimeout, retries: true)
         guard let lock = try await Self.blocking({ try folder.lock() }) else { return }
         defer { folder.unlock(lock) }
         guard try await self.isBackupDue(in: folder) else { return }
@@ -97,7 +95,7 @@ extension DqliteNode {
             } catch {
                 try Task.checkCancellation()
                 // Without a leader, each of the remaining databases would fail only after a long wait.
-                try await Self.waitForCommittedChanges(node)
+                try await node.cluster.waitUntilCurrent(atMost: Self.leaderTimeout, retries: true)
                 let exists = try node.storage.databaseNames().contains { DatabaseKey($0) == DatabaseKey(name) }
                 if exists { failures.append("\(name.debugDescription): \(Self.message(of: error))") }
             }

@@ -38,6 +38,7 @@ extension EngineError {
         let code = request.message.highestRevision == 0 ? FailureCode.malformedRequest : FailureCode.error
         return .rejected(code, FailureResponse.unknownRevision)
     }
+    static var isStopping: EngineError { .busy("the node is stopping") }
     static var isShuttingDown: EngineError { .rejected(FailureCode.abort, "the node is shutting down") }
 
     /// The error as a response to a client.

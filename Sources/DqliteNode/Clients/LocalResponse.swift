@@ -127,12 +127,7 @@ extension NodeState {
 
     private func reportStatus() -> LocalResponse {
         .later { respond in
-            Task {
-                guard let report = await self.administration.reportStatus() else {
-                    return respond(EngineError.busy("the node is stopping").response)
-                }
-                respond(.status(StatusResponse(report: report)))
-            }
+            self.administration.reportStatus { respond($0.map { .status(StatusResponse(report: $0)) }.response) }
         }
     }
 

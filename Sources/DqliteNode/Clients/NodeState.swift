@@ -16,7 +16,7 @@ final class NodeState: Sendable {
         var reportCopy: @Sendable (VerifyRequest, @escaping Completion<CopyReport>) -> Void = {
             $1(.failure(.unknownRequest))
         }
-        var reportStatus: @Sendable () async -> NodeReport? = { nil }
+        var reportStatus: @Sendable (@escaping Completion<NodeReport>) -> Void = { $0(.failure(.isStopping)) }
         var upload: @Sendable (Upload, @escaping Completion<Void>) -> Void = { $1(.failure(.unknownRequest)) }
     }
 

@@ -33,6 +33,7 @@ final class Uploads: Sendable {
         let interruption = PlainDatabase.Interruption()
         /// The requests that wait for the outcome of the import, besides that with the last piece.
         let waiters = Mutex<[Completion]>([])
+        let outcome = Monitor<Result<Void, EngineError>?>(nil)
 
         init(_ first: Upload, path: String, space: SpaceLedger.Reservation) throws(SnapshotError) {
             self.space = space
@@ -53,6 +54,7 @@ final class Uploads: Sendable {
     private let engines: EngineSlot
     private let logger: Logger
     private let files = Mutex<[UInt64: Reception]>([:])
+    private let threads = ThreadOwner()
 
     /// Removes the files that an earlier process has left in the directory.
     init(in directory: String, engines: EngineSlot, logger: Logger) {
@@ -60,8 +62,15 @@ final class Uploads: Sendable {
         try? SnapshotFiles.removeTree(directory)
     }
 
+    /// Interrupts the imports, and waits for their threads.
     func stop() {
-        for (file, _, _) in self.files.withLock({ exchange(&$0, with: [:]) }).values { file.interruption.request() }
+        self.threads.join {
+            for (file, _, _) in self.files.withLock({ exchange(&$0, with: [:]) }).values {
+                file.interruption.request()
+                // Without a majority, the engine never learns the outcome.
+                file.outcome.update { $0 = $0 ?? .failure(.leadershipLost) }
+            }
+        }
     }
 
     /// Stores a piece. After the last one, `completion` is called when the import is committed.
@@ -70,7 +79,7 @@ final class Uploads: Sendable {
             if piece.cancels { return self.cancel(piece, completion) }
             do throws(EngineError) {
                 guard let file = try self.store(piece) else { return completion(.success(())) }
-                guard !startThread({ self.finish(file, completion) }) else { return }
+                guard !self.threads.start({ self.finish(file, completion) }) else { return }
                 self.end(file)
                 throw .busy("cannot start a thread")
             } catch {
@@ -157,16 +166,17 @@ final class Uploads: Sendable {
                 throw .rejected(FailureCode.cannotOpen, error.message)
             }
         }
-        self.expire(piece.fileID)
     }
 
-    /// Removes a file once its sender has been silent for too long.
-    private func expire(_ id: UInt64) {
-        Task { [weak self] in
-            while (try? await Task.sleep(for: .seconds(5))) != nil {
-                guard let (file, _, since) = self?.files.withLock({ $0[id] }) else { return }
-                guard let since, .now - since > Self.idleLimit else { continue }
-                return NIOThreadPool.singleton.submit { [self] _ in self?.end(file) }
+    /// Removes the files whose senders have been silent for too long. Runs until the task is canceled.
+    func expireRegularly() async throws {
+        while true {
+            try await Task.sleep(for: .seconds(5))
+            guard self.files.withLock({ !$0.isEmpty }) else { continue }
+            try await DqliteNode.blocking {
+                for (file, _, since) in self.files.withLock({ $0 }).values {
+                    if let since, .now - since > Self.idleLimit { self.end(file) }
+                }
             }
         }
     }
@@ -180,7 +190,7 @@ final class Uploads: Sendable {
         let name = file.first.name
         let metadata: Logger.Metadata = ["dqlite.database": "\(name)", "dqlite.bytes": "\(file.first.size)"]
         self.logger.notice("Checking and importing a database", metadata: metadata)
-        let outcome = Monitor<Result<Void, EngineError>?>(nil)
+        let outcome = file.outcome
         do throws(EngineError) {
             let path: String
             do throws(EngineError) {
@@ -194,8 +204,7 @@ final class Uploads: Sendable {
             file.space.use(.max)
             engine.importDatabase(name, from: path, replacing: file.first.replaces, interruption: file.interruption) {
                 result in
-                outcome.withLock { $0 = result }
-                outcome.wake()
+                outcome.update { $0 = result }
             }
         } catch {
             outcome.withLock { $0 = .failure(error) }

@@ -54,6 +54,7 @@ package final class Applier: Sendable {
 
     private let state = Mutex(State())
     private let condition = Condition()
+    private let threads = ThreadOwner()
     private let appliedIndex: Atomic<UInt64>
     let newest: NewestIndex
     private let servingTerm = Atomic<UInt64>(0)
@@ -93,7 +94,7 @@ package final class Applier: Sendable {
 
     func start(_ engine: Engine) throws(DqliteNodeError) {
         self.state.withLock { $0.engine = engine }
-        guard startThread({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
+        guard self.threads.start({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
     }
 
     /// Stops using the engine, and waits until the current item is processed.
@@ -130,9 +131,11 @@ package final class Applier: Sendable {
         self.drain()
     }
 
+    /// Applies no further entries, and waits for the applier's thread.
     func stop() {
         self.state.withLock { $0.isStopped = true }
         self.condition.withLock { self.condition.broadcast() }
+        self.threads.join()
     }
 
     /// Adds an item to the queue. Do not call this concurrently. Call ``drain()`` afterwards.

@@ -10,19 +10,15 @@ package final class LeaderWork: Sendable {
         fileprivate var transferredTerm: UInt64?
     }
 
-    private let state = Watchers(State(), backlog: 1)
+    private let state = Watchers(State())
     /// This is not part of the state, because each run watches that, and there can be a run for each database.
-    private let runs = Watchers(0, backlog: 1)
+    private let runs = Watchers(0)
 
     /// A new stream of the current state and later ones. It ends when the node stops.
     package var changes: AsyncStream<State> { self.state.watch() }
 
     /// The term in which the node serves clients, or `nil` if it does not.
-    package var term: UInt64? {
-        var term: UInt64?
-        self.state.change { term = $0.term }
-        return term
-    }
+    package var term: UInt64? { self.state.current.term }
 
     func changed(_ leadership: DqliteNode.Leadership) {
         self.state.change { $0.term = leadership.isServing ? leadership.term : nil }

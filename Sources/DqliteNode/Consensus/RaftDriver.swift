@@ -37,6 +37,7 @@ final class RaftDriver: Replicator {
     private let logger: Logger
     private let core: Mutex<RaftCore>
     private let inbox: Inbox
+    private let threads = ThreadOwner()
     private let published: Mutex<ClusterView>
     private let lease = PublishedLease()
     /// See ``RaftStorage/durableLimit``.
@@ -100,13 +101,14 @@ final class RaftDriver: Replicator {
         try self.applier.start(engine)
         // Do this first. Otherwise, the thread could take the first view, and publish it after this method returns.
         self.work { _, _ in }
-        guard startThread({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
+        guard self.threads.start({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
     }
 
-    /// Steps down if this node is the leader, and stops the threads of the driver and the applier.
+    /// Steps down if this node is the leader, and waits for the threads of the driver and the applier.
     func stop() {
         self.inbox.stop()
         self.work { core, _ in core.stop() }
+        self.threads.join()
         self.applier.stop()
     }
 
@@ -249,7 +251,7 @@ final class RaftDriver: Replicator {
     /// Lets the engine finish its transactions, on another thread.
     private func pauseWrites() {
         let limit = self.settings.raft.tickInterval * self.settings.raft.electionTicks
-        let hasBegun = startThread { [weak self, engines = self.engines] in
+        let hasBegun = self.threads.start { [weak self, engines = self.engines] in
             let isQuiet = engines.engine?.pause(atMost: limit) ?? false
             self?.append(.quiesced(isQuiet))
         }

@@ -19,7 +19,7 @@ extension DqliteNode {
         let file = try PartialFile(path)
         defer { file.discard() }
         do {
-            try await Self.waitForCommittedChanges(node)
+            try await node.cluster.waitUntilCurrent(atMost: Self.leaderTimeout, retries: true)
             let (copy, permit) = try await withCheckedThrowingContinuation { continuation in
                 node.dump(database: database) { copy, permit in
                     continuation.resume(with: copy.map { ($0, permit) })
@@ -38,26 +38,8 @@ extension DqliteNode {
         try await file.finish()
     }
 
-    /// Waits until the databases of a node contain all changes that were committed before the call.
-    static func waitForCommittedChanges(_ node: NodeState) async throws {
-        let (results, continuation) = AsyncStream.makeStream(of: Result<Void, EngineError>.self)
-        let requests = Task {
-            // The cluster may have no leader for a moment. A node that stops does not respond at all.
-            for _ in 0..<50 {
-                node.cluster.confirmFreshness(within: .zero) { continuation.yield($0) }
-                try await Task.sleep(for: .milliseconds(200))
-            }
-            continuation.finish()
-        }
-        defer { requests.cancel() }
-        var last = EngineError.noFreshness
-        for await result in results {
-            guard case .failure(let error) = result else { return }
-            last = error
-        }
-        try Task.checkCancellation()
-        throw last
-    }
+    /// How long a backup waits for a leader to confirm that this node has all committed changes.
+    static let leaderTimeout = Duration.seconds(10)
 }
 
 extension DumpSource {

@@ -75,7 +75,8 @@ public final class DqliteNode: Service {
         }
         defer { self.watchers.finish() }
         do {
-            try await self.serve()
+            let tasks = TaskOwner()
+            try await tasks.run { try await self.serve(tasks) }
             self.readiness.fail(DqliteNodeError(.stopped, "the node has stopped"))
         } catch let error as DqliteNodeError {
             self.readiness.fail(error)
@@ -83,7 +84,7 @@ public final class DqliteNode: Service {
         }
     }
 
-    private func serve() async throws {
+    private func serve(_ tasks: TaskOwner) async throws {
         try self.configuration.validate()
         if let security = self.configuration.security {
             try await Self.blocking { try security.load() }
@@ -99,7 +100,7 @@ public final class DqliteNode: Service {
         }
         var place = Place(address: try await self.resolvedAddress())
         // Probes get responses while the node recovers its databases or waits for a repair.
-        let http = try await HTTPServer.start(for: self)
+        let http = try await HTTPServer.start(for: self, tasks: tasks)
         defer { http?.stop() }
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
         // After damage, the node starts again with an empty directory.
@@ -153,7 +154,6 @@ public final class DqliteNode: Service {
         try await Self.blocking { try directory.check(belongsTo: id) }
         // Without an identity, the ID may be only a guess.
         if (try? directory.identity()) != nil { place.id = id }
-        let ending = Ending()
         let metrics = NodeMetrics(keepsDurations: self.configuration.httpAddress != nil)
         let connections = Connections(limits: self.configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: self.configuration, logger: self.logger, connections: connections)
@@ -167,11 +167,9 @@ public final class DqliteNode: Service {
                 listChecksum: founders?.checksum ?? 0)
             (node.secret, node.requiresTLS) = (self.configuration.clusterSecret, self.configuration.requiresTLS)
             node.secret?.previous = self.configuration.previousSecret
-            let member = try await self.startMember(node, in: directory, forms: founders != nil, ending: ending)
+            let member = try await self.startMember(node, in: directory, forms: founders != nil)
             place = Place(address: channel.localAddress ?? socketAddress, id: id)
             self.member.withLock { $0 = member }
-            let uploads = Uploads(in: directory.path + "/uploads", engines: member.engines, logger: self.logger)
-            defer { uploads.stop() }
             let clients = NodeState(
                 id: id, address: advertised, failureDomain: self.configuration.failureDomain,
                 limits: self.configuration.limits, timeouts: self.configuration.timeouts,
@@ -179,23 +177,30 @@ public final class DqliteNode: Service {
                 administration: NodeState.Administration(
                     change: { member.change($0, completion: $1) },
                     raiseVersion: { member.raiseVersion(completion: $0) },
-                    reportCopy: { member.reportCopy($0, completion: $1) },
-                    reportStatus: { [weak self] in await self?.report() }, upload: uploads.receive),
+                    reportCopy: { request, done in member.respond(done) { await member.reportCopy(request) } },
+                    reportStatus: { [weak self] done in
+                        member.respond(done) { [self] in
+                            await self?.report().map { .success($0) } ?? .failure(.isStopping)
+                        }
+                    }, upload: member.uploads.receive),
                 security: self.configuration.security, metrics: metrics, logger: self.logger)
             clients.weight = self.configuration.weight
             self.clients.withLock { $0 = clients }
             listener.serve(clients, on: channel)
-            await self.serve(member, at: bound, founders, ending: ending)
-            self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
-            if ending.failure == nil { await self.stepDown(member) }
-            self.member.withLock { $0 = nil }
-            self.clients.withLock { $0 = nil }
-            await self.shutDown(channel, connections)
+            await member.tasks.run {
+                await self.serve(member, at: bound, founders)
+                self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
+                if member.state.current.failure == nil { await self.stepDown(member) }
+                self.member.withLock { $0 = nil }
+                self.clients.withLock { $0 = nil }
+                await self.shutDown(channel, connections)
+            }
             await Self.end(member)
             self.remember(member.driver.view.configuration)
             if let damage = member.log.damage { throw DqliteNodeError(.engine, "cannot use the log", damage) }
-            if let message = ending.failure { throw DqliteNodeError(.engine, "the node has stopped: \(message)") }
-            return ending.mayReplaceData ? member.damage.damage : nil
+            let state = member.state.current
+            if let message = state.failure { throw DqliteNodeError(.engine, "the node has stopped: \(message)") }
+            return state.mayReplaceData ? state.damage : nil
         } catch {
             self.member.withLock { $0 = nil }
             self.clients.withLock { $0 = nil }
@@ -205,55 +210,58 @@ public final class DqliteNode: Service {
     }
 
     /// Serves until the service shuts down, the task is canceled, or the node fails.
-    private func serve(
-        _ member: Member, at bound: DqliteAddress, _ founders: Founders?, ending: Ending
-    ) async {
+    private func serve(_ member: Member, at bound: DqliteAddress, _ founders: Founders?) async {
         if member.wouldCreateCluster {
             self.logger.warning(
                 "If this node lost its data, it would create another cluster; start all members with --members")
         }
-        await withTaskGroup { group in
-            if member.directory.isRepairing {
-                // Clients in this process can use the other nodes in the meantime.
-                self.readiness.succeed(bound)
-                group.addTask { try? await member.finishRepair() }
+        // Clients in this process can use the other nodes in the meantime.
+        if member.directory.isRepairing { self.readiness.succeed(bound) }
+        await withDiscardingTaskGroup { group in
+            for duty in self.duties(of: member, at: bound, founders) {
+                group.addTask { await duty.run(member.state, self.logger) }
             }
-            group.addTask {
-                guard (try? await self.enterCluster(member, founders)) != nil else { return }
-                // If this node is the only voter, wait until it is the leader, which takes almost no time. In a larger
-                // cluster, the node is ready without a leader.
-                if member.isAlone {
-                    for await leadership in member.watchers.leadership.watch() where leadership.isServing { break }
-                }
-                if Task.isCancelled { return }
-                self.logger.info(
-                    "Serving",
-                    metadata: ["dqlite.node": "\(member.id)", "server.address": "\(bound)"])
-                self.readiness.succeed(bound)
-            }
-            let seeds: Joining.Seeds = {
-                await founders?.refreshed().list.map(\.address) ?? self.configuration.addressesToJoin
-            }
-            if member.isMember, founders != nil || !self.configuration.addressesToJoin.isEmpty {
-                let role = founders?.role(of: member.address) ?? self.configuration.roleToJoin
-                group.addTask { try? await Joining(member: member).returnAfterRemoval(seeds, as: role) }
-            }
-            group.addTask { try? await member.keepAddresses(seeds: seeds) }
-            group.addTask { try? await member.shortenPromise() }
-            group.addTask { try? await self.configuration.security?.watch(logger: self.logger) }
-            group.addTask { try? await member.watchMembers(listedIn: founders) }
-            group.addTask { try? await self.publishFigures() }
-            group.addTask { try? await member.raiseVersionWhenDue() }
-            group.addTask { try? await member.scanSlowly() }
-            group.addTask { try? await member.compareCopiesRegularly() }
-            group.addTask { try? await self.backUpRegularly(member) }
-            await Self.shutdownOrCancellation(or: ending)
+            _ = try? await cancelWhenGracefulShutdown { try await member.state.wait(until: { $0.mustEnd }) }
             group.cancelAll()
         }
         // A damaged log is reported together with its repair.
-        if let message = ending.failure, member.log.damage == nil {
+        if let message = member.state.current.failure, member.log.damage == nil {
             self.logger.critical("The node has failed", metadata: ["error": "\(message)"])
         }
+    }
+
+    private func duties(of member: Member, at bound: DqliteAddress, _ founders: Founders?) -> [Duty] {
+        let seeds: Joining.Seeds = {
+            await founders?.refreshed().list.map(\.address) ?? self.configuration.addressesToJoin
+        }
+        var duties = [
+            Duty(name: "enrollment", isVital: true) {
+                try await self.enterCluster(member, founders)
+                // If this node is the only voter, wait until it is the leader, which takes almost no time. In a larger
+                // cluster, the node is ready without a leader.
+                if member.isAlone { try await member.state.wait(until: { $0.leadership.isServing }) }
+                try Task.checkCancellation()
+                self.logger.info("Serving", metadata: ["dqlite.node": "\(member.id)", "server.address": "\(bound)"])
+                self.readiness.succeed(bound)
+            },
+            Duty(name: "addresses") { try await member.keepAddresses(seeds: seeds) },
+            Duty(name: "promise") { try await member.shortenPromise() },
+            Duty(name: "security") { try await self.configuration.security?.watch(logger: self.logger) },
+            Duty(name: "members") { try await member.watchMembers(listedIn: founders) },
+            Duty(name: "metrics") { try await self.publishFigures() },
+            Duty(name: "version") { try await member.raiseVersionWhenDue() },
+            Duty(name: "scan") { try await member.scanSlowly() },
+            Duty(name: "comparison") { try await member.compareCopiesRegularly() },
+            Duty(name: "backups") { try await self.backUpRegularly(member) },
+            Duty(name: "uploads") { try await member.uploads.expireRegularly() },
+        ]
+        if member.directory.isRepairing { duties.append(Duty(name: "repair") { try await member.finishRepair() }) }
+        if member.isMember, founders != nil || !self.configuration.addressesToJoin.isEmpty {
+            let role = founders?.role(of: member.address) ?? self.configuration.roleToJoin
+            duties.append(
+                Duty(name: "return") { try await Joining(member: member).returnAfterRemoval(seeds, as: role) })
+        }
+        return duties
     }
 
     /// Returns the ID of the member with this node's address, or `nil` if no other node knows such a member.
@@ -263,7 +271,7 @@ public final class DqliteNode: Service {
     private func formerID(_ founders: Founders?) async -> UInt64? {
         let own = self.configuration.ownAddress
         for seed in self.otherAddresses(founders) {
-            let members = (try? await Joining.members(at: seed, self.configuration)) ?? []
+            let members = (try? await self.configuration.peers.ask(seed, ClusterRequest.members))?.servers ?? []
             if let member = members.first(where: { $0.address == own }) { return member.serverID }
         }
         return nil
@@ -308,15 +316,6 @@ public final class DqliteNode: Service {
                 metadata: ["server.address": "\(advertised)"])
         }
         return (.hostname(ipAddress, port: port), advertised.description)
-    }
-
-    /// Waits until the service shuts down, the task is canceled, or the node fails.
-    private static func shutdownOrCancellation(or ending: Ending) async {
-        await withTaskCancellationOrGracefulShutdownHandler {
-            for await _ in ending.stream {}
-        } onCancelOrGracefulShutdown: {
-            ending.end()
-        }
     }
 
     private func shutDown(_ listener: any Channel, _ connections: Connections) async {
@@ -374,9 +373,7 @@ public final class DqliteNode: Service {
     /// - Parameters:
     ///   - node: The identity of this node, without the ID of its data directory.
     ///   - forms: Whether the node forms a cluster with the nodes in a list.
-    private func startMember(
-        _ node: Greeter.Node, in directory: DataDirectory, forms: Bool, ending: Ending
-    ) async throws -> Member {
+    private func startMember(_ node: Greeter.Node, in directory: DataDirectory, forms: Bool) async throws -> Member {
         let logger = self.logger
         return try await Self.blocking { [configuration = self.configuration] in
             do {
@@ -393,8 +390,7 @@ public final class DqliteNode: Service {
                 node.version = configuration.newestVersion
                 let member = try Member(
                     configuration: configuration, node: node, promise: promise, directory: directory,
-                    watchers: self.watchers, ending: ending, logger: logger
-                ) { Self.report($0, logger, ending) }
+                    watchers: self.watchers, logger: logger)
                 do {
                     // A response to a leader contains the promise, so make it durable before the node responds.
                     try directory.setIdentity(
@@ -408,33 +404,6 @@ public final class DqliteNode: Service {
             } catch {
                 throw DqliteNodeError(.engine, "cannot start the storage", error)
             }
-        }
-    }
-
-    private static func report(_ event: EngineEvent, _ logger: Logger, _ ending: Ending) {
-        switch event {
-        case .checkpointFailed(let database, let reason):
-            logger.warning(
-                "Cannot write a checkpoint; retrying later",
-                metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
-        case .checkpointRecovered(let database):
-            logger.notice("Checkpoints work again", metadata: ["dqlite.database": "\(database)"])
-        case .fileRemoved(let path):
-            logger.error(
-                "A database file was removed; save a backup before this node stops, because it will not start again",
-                metadata: ["file.path": "\(path)"])
-        // The member handles damage.
-        case .damaged: break
-        case .snapshotClosed(let database, let pages):
-            logger.warning(
-                "Closed an old read snapshot to free memory",
-                metadata: ["dqlite.database": "\(database)", "dqlite.pages": "\(pages)"])
-        case .overlayLost(let database, let reason):
-            logger.error(
-                "Discarded writes that were not replicated",
-                metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
-        case .failed(let error):
-            ending.fail(DqliteNodeError(.engine, "the storage has failed", error).message)
         }
     }
 

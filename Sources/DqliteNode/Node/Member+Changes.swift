@@ -6,9 +6,17 @@ import NIOCore
 
 /// Changes of the cluster that depend on the state of other members.
 extension Member {
+    /// Responds to a request in a task of this member. `completion` is called on any thread.
+    func respond<Value: Sendable>(
+        _ completion: @escaping @Sendable (Result<Value, EngineError>) -> Void,
+        with work: @escaping @Sendable () async -> Result<Value, EngineError>
+    ) {
+        if !self.tasks.start({ completion(await work()) }) { completion(.failure(.isStopping)) }
+    }
+
     /// Makes a change that a client has requested. `completion` is called on any thread.
     func change(_ change: ClusterChange, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
-        Task {
+        let hasBegun = self.tasks.start {
             do throws(EngineError) {
                 switch change {
                 case .transfer(let target): try await self.handOver(to: target)
@@ -21,6 +29,7 @@ extension Member {
                 completion(.failure(error))
             }
         }
+        if !hasBegun { completion(.failure(.isStopping)) }
     }
 
     /// Throws an error if a change removes a vote, and too few of the remaining voters respond. The cluster could
@@ -45,7 +54,7 @@ extension Member {
                         + "remaining voters \(missing.count == 1 ? "does" : "do") not respond: \(names); "
                         + "start or remove such nodes first")
             }
-            try? await Task.sleep(for: consensus.heartbeatInterval / 4)
+            guard (try? await Task.sleep(for: consensus.heartbeatInterval / 4)) != nil else { throw .isStopping }
         }
     }
 
@@ -55,14 +64,15 @@ extension Member {
         let end = ContinuousClock.now + self.configuration.consensus.commitTimeout
         while ContinuousClock.now < end, !Task.isCancelled {
             if let leader = self.driver.view.leader, let address = self.transport.address(of: leader),
-                await Joining.isServing(leader, at: address, self.configuration)
+                let named = try? await self.configuration.peers.ask(address, LeaderRequest(), timeout: .seconds(1)),
+                named.serverID == leader.rawValue
             {
                 return
             }
             try? await Task.sleep(for: .milliseconds(5))
         }
         // A leader that is too busy to respond to clients has still taken over if it has committed an entry.
-        if await self.isCurrent { return }
+        if (try? await self.driver.waitUntilCurrent(atMost: .seconds(5), retries: false)) != nil { return }
         throw .rejected(FailureCode.error, "leadership transfer failed: the new leader does not serve clients")
     }
 
@@ -75,7 +85,7 @@ extension Member {
             !Succession(report, consensus).candidates.isEmpty
         else { return }
         let others = report.members.filter { $0.follows && $0.silence < consensus.electionTimeout * 2 }
-        let answers = await self.configuration.copyClient.askForReports(others.map(\.address))
+        let answers = await self.reports(of: others.map(\.address))
         // The voter may have returned while the others were asked.
         guard let now = try? await self.reportOfRaft(),
             now.members.contains(where: { $0.id == absent.id && $0.silence >= delay }),

@@ -29,15 +29,14 @@ final class Member: Sendable {
     let directory: DataDirectory
     private let start: Raft.Start
     let logger: Logger
-    private let report: @Sendable (EngineEvent) -> Void
     let watchers: LeadershipWatchers
-    let damage: DamageReport
+    let state: Watchers<MemberState>
+    /// The tasks that respond to requests.
+    let tasks = TaskOwner()
     /// Whether a client has asked this node to verify all its files, and is waiting for the result.
     let readsPages = Atomic<Bool>(false)
-    /// Whether a database differs from another member's, and this node's copy has no majority.
-    let isDisputed = Atomic<Bool>(false)
     let snapshots: Snapshots
-    let failed: @Sendable (String) -> Void
+    let uploads: Uploads
 
     /// Opens the log, and creates a cluster if the configuration says so. Blocks on disk I/O.
     ///
@@ -45,22 +44,20 @@ final class Member: Sendable {
     ///   - node: The identity of this node, and its settings for greetings.
     ///   - promise: The longest time for which the node, before this start, promised a leader not to vote for another
     ///     node.
-    ///   - ending: Learns when the member has to stop.
-    ///   - report: Called with events of the engine.
     init(
         configuration: DqliteNodeConfiguration, node: Greeter.Node, promise: Duration, directory: DataDirectory,
-        watchers: LeadershipWatchers, ending: Ending, logger: Logger, report: @escaping @Sendable (EngineEvent) -> Void
+        watchers: LeadershipWatchers, logger: Logger
     ) throws {
-        let failed: @Sendable (String) -> Void = { ending.fail($0) }
+        let state = watchers.makeMemberState()
+        let failed: @Sendable (String) -> Void = { state.fail($0) }
         self.watchers = watchers
-        self.damage = DamageReport(logger: logger)
+        self.state = state
         self.id = NodeID(node.id)
         self.address = node.address
         self.configuration = configuration
         self.maximumMessageSize = configuration.raft.maximumEntrySize + (1 << 20)
         self.directory = directory
         self.logger = logger
-        self.report = report
         let log = try Log(
             directory: directory.log, archive: configuration.logArchive, configuration: configuration.log)
         self.log = log
@@ -106,17 +103,17 @@ final class Member: Sendable {
             let changes = ClusterLog(start.configurations.last?.configuration, logger: logger)
             let snapshots = Snapshots()
             self.snapshots = snapshots
-            self.failed = failed
+            self.uploads = Uploads(in: directory.path + "/uploads", engines: self.engines, logger: logger)
             var delegate = RaftDriver.Delegate(
                 failed: failed,
                 viewChanged: { view in
-                    watchers.changed(view)
+                    state.change { if view.term >= $0.view.term { ($0.view, $0.isRunning) = (view, true) } }
                     changes.changed(view)
                 },
-                servingChanged: { watchers.changed(serving: $0) },
+                servingChanged: { isLeading in state.change { $0.isApplierLeading = isLeading } },
                 snapshotNeeded: { snapshots.needed(by: $0) }, streamDropped: { snapshots.dropped($0) })
             delegate.abandonSnapshots = { snapshots.abandon(before: $0) }
-            delegate.mayReplaceData = { ending.replaceData() }
+            delegate.mayReplaceData = { state.change { $0.mayReplaceData = true } }
             self.driver = RaftDriver(
                 id: self.id,
                 settings: RaftCore.Settings(
@@ -163,10 +160,7 @@ final class Member: Sendable {
         let engine = try Engine(
             configuration: configuration, replicator: self.driver,
             checkpoints: try self.log.checkpoints(ofFilesIn: self.directory.databases)
-        ) { [weak self, report] event in
-            guard case .damaged(_, let problem) = event else { return report(event) }
-            self?.found(Damage(problem: problem))
-        }
+        ) { [weak self] in self?.handle($0) }
         do {
             let isRedone = try engine.redo(self.log, through: applied)
             // After a snapshot, the log may still lack entries that the database files contain partially. In that case,
@@ -181,6 +175,32 @@ final class Member: Sendable {
         return engine
     }
 
+    private func handle(_ event: EngineEvent) {
+        switch event {
+        case .checkpointFailed(let database, let reason):
+            self.logger.warning(
+                "Cannot write a checkpoint; retrying later",
+                metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
+        case .checkpointRecovered(let database):
+            self.logger.notice("Checkpoints work again", metadata: ["dqlite.database": "\(database)"])
+        case .fileRemoved(let path):
+            self.logger.error(
+                "A database file was removed; save a backup before this node stops, because it will not start again",
+                metadata: ["file.path": "\(path)"])
+        case .damaged(_, let problem): self.found(Damage(problem: problem))
+        case .snapshotClosed(let database, let pages):
+            self.logger.warning(
+                "Closed an old read snapshot to free memory",
+                metadata: ["dqlite.database": "\(database)", "dqlite.pages": "\(pages)"])
+        case .overlayLost(let database, let reason):
+            self.logger.error(
+                "Discarded writes that were not replicated",
+                metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
+        case .failed(let error):
+            self.state.fail(DqliteNodeError(.engine, "the storage has failed", error).message)
+        }
+    }
+
     /// Transfers leadership to another voter, or to the one with the most complete log if `target` is `nil`.
     func transferLeadership(to target: NodeID? = nil) async throws(EngineError) {
         let result = await self.watchers.work.pausing { () -> Result<Void, EngineError> in
@@ -191,14 +211,16 @@ final class Member: Sendable {
         try result.get()
     }
 
-    /// Stops all parts. Blocks on disk I/O.
+    /// Stops all parts, and waits for their threads. Blocks on disk I/O.
     func end() {
-        self.engines.engine?.close()
+        self.uploads.stop()
+        self.snapshots.stop { self.engines.engine?.close() }
         self.driver.stop()
         self.transport.stop()
         self.engines.engine = nil
         self.log.close()
-        self.watchers.stopped()
+        self.state.change { $0.isRunning = false }
+        self.state.finish()
     }
 }
 
@@ -299,12 +321,7 @@ extension Member {
     /// - Returns: `false` if the node has not received such a configuration after `limit`.
     @discardableResult
     func waitForConfiguration(as role: Configuration.Role, atMost limit: Duration? = nil) async throws -> Bool {
-        let start = ContinuousClock.now
-        while role != .spare, !self.isMember {
-            if let limit, ContinuousClock.now - start > limit { return false }
-            try await Task.sleep(for: .milliseconds(5))
-        }
-        return true
+        try await self.state.wait(until: { _ in role == .spare || self.isMember }, atMost: limit)
     }
 
     /// Whether the node would create another cluster if it lost its data, although its cluster has other members.

@@ -8,19 +8,15 @@ struct Forming: Sendable {
     let founders: Founders
     let member: Member
 
-    private static let firstPause = Duration.milliseconds(50)
-    private static let longestPause = Duration.seconds(1)
     /// The reason why a node in repair takes no part in creating a cluster (rule 45).
     private static let repair =
         "this node is being repaired, and no member of its cluster responds; delete nothing, and see docs/damage.md"
 
-    /// Waits until this node belongs to a cluster. If the nodes in the list cannot form one, stops this node and throws
-    /// the reason.
+    /// Waits until this node belongs to a cluster. If the nodes in the list cannot form one, throws the reason.
     func run() async throws {
-        var pause = Self.firstPause
         var lastReason = ""
         var founders = self.founders
-        while true {
+        try await Backoff().retry {
             founders = await founders.refreshed()
             if self.member.greeter.node.isRepairing {
                 founders = Founders(founders.list, discovery: founders.discovery, obstacle: Self.repair)
@@ -39,22 +35,21 @@ struct Forming: Sendable {
             own.listChecksum = founders.checksum
             let reason: String
             switch founders.nextStep(own: own, responses: responses) {
-            case .refuse(let reason):
-                self.member.failed(reason)
-                throw DqliteNodeError(.cluster, reason)
+            case .refuse(let reason): throw DqliteNodeError(.cluster, reason)
             case .join:
                 let role = founders.role(of: self.member.address)
                 let joining = Joining(member: self.member)
                 let addresses = responses.filter { $0.value.cluster != nil }.map(\.key).sorted()
                 // If no other node has reported a cluster, this node belongs to one, because a member has contacted it.
                 if try await joining.isNeeded, !addresses.isEmpty {
-                    return try await joining.enter(as: role) { [founders] in
+                    try await joining.enter(as: role) { [founders] in
                         founders.discovery == nil ? addresses : await founders.refreshed().list.map(\.address)
                     }
+                    return true
                 }
                 try await self.member.waitForConfiguration(as: role)
                 self.reportMissingMembers(founders)
-                return
+                return true
             case .form where founders.discovery?.isRecent(since: start, now: .now) == false:
                 reason = "the other nodes have responded too late"
             case .form(var configuration):
@@ -63,7 +58,7 @@ struct Forming: Sendable {
                 if self.member.greeter.found(cluster) {
                     self.member.driver.append(.form(configuration.withAutomaticRoles))
                     try await self.member.waitForConfiguration(as: .voter)
-                    return
+                    return true
                 }
                 reason = "a node that is not in the list has contacted this one as a member of its cluster"
             case .wait(let why): reason = why
@@ -72,8 +67,7 @@ struct Forming: Sendable {
                 self.member.logger.notice("Waiting for the other members", metadata: ["reason": "\(reason)"])
             }
             lastReason = reason
-            try await Task.sleep(for: pause)
-            pause = min(pause * 2, Self.longestPause)
+            return false
         }
     }
 

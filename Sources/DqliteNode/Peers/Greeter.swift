@@ -237,7 +237,7 @@ package final class Greeter: Sendable {
         } catch {
             promise.fail(error)
         }
-        let timeout = channel.eventLoop.scheduleTask(in: Self.timeout) { promise.fail(ControlClientError.timeout) }
+        let timeout = channel.eventLoop.scheduleTask(in: Self.timeout) { promise.fail(PeerClientError.timeout) }
         promise.futureResult.whenComplete { result in
             timeout.cancel()
             guard case .failure(let error) = result else { return }
@@ -320,7 +320,7 @@ final class GreetingHandler: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        self.promise.fail(ControlClientError.closed)
+        self.promise.fail(PeerClientError.closed)
         context.fireChannelInactive()
     }
 

@@ -32,8 +32,7 @@ final class PeerLink: @unchecked Sendable {
     /// The size of the parts of a long message, in bytes.
     private static let partSize = 256 << 10
     private static let maximumSurplus = 1024
-    private static let longestPause = TimeAmount.seconds(1)
-    private static let firstPause = TimeAmount.milliseconds(25)
+    private static let backoff = Backoff(first: .milliseconds(25))
 
     let id: NodeID
     private let eventLoop: any EventLoop
@@ -51,7 +50,8 @@ final class PeerLink: @unchecked Sendable {
     /// Messages with entries, which wait until the connection is writable. Long messages are split into parts. Each
     /// element contains frames between which no other frames may be sent.
     private var bulk = CircularBuffer<[ByteBuffer]>()
-    private var pause = PeerLink.firstPause
+    /// The pause after the last attempt to connect, or `nil` if that has not failed.
+    private var pause: Duration?
     /// Whether frames are being written. A write can report a change of the channel's writability at once.
     private var isWriting = false
     private var isStopped = false
@@ -195,7 +195,7 @@ final class PeerLink: @unchecked Sendable {
     /// After any other failure, the expected node may still be at this address, and a node with the same ID at the next
     /// address may be running with a copy of its data directory.
     private func connect(to addresses: ArraySlice<String>) {
-        guard let address = addresses.first else { return self.failed(ControlClientError.closed) }
+        guard let address = addresses.first else { return self.failed(PeerClientError.closed) }
         self.address = address
         self.dial(address, self.eventLoop).flatMapErrorThrowing { throw Absence(reason: $0) }.flatMap { channel in
             self.greeter.greet(channel, expecting: self.id.rawValue).flatMapErrorThrowing { error in
@@ -235,7 +235,7 @@ final class PeerLink: @unchecked Sendable {
             return self.failed(error)
         }
         self.state = .open(channel)
-        self.pause = Self.firstPause
+        self.pause = nil
         self.failures = 0
         self.lastFailure.withLock { $0 = nil }
         self.reached(self.id, self.address)
@@ -264,10 +264,11 @@ final class PeerLink: @unchecked Sendable {
         }
         guard !self.isStopped else { return }
         self.state = .pausing
-        self.eventLoop.scheduleTask(in: self.pause) {
+        let pause = Self.backoff.pause(after: self.pause)
+        self.pause = pause
+        self.eventLoop.scheduleTask(in: TimeAmount(pause)) {
             if case .pausing = self.state { self.state = .closed }
         }
-        self.pause = min(self.pause * 2, Self.longestPause)
     }
 }
 

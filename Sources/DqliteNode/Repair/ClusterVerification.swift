@@ -2,7 +2,7 @@ package import DqliteMembership
 import DqliteProtocol
 import DqliteRaft
 import DqliteTransport
-import NIOPosix
+import NIOCore
 
 /// The result of verifying and comparing all copies of a running cluster.
 package struct ClusterVerification: Sendable {
@@ -11,7 +11,7 @@ package struct ClusterVerification: Sendable {
     /// A sentence about the compared copies.
     package private(set) var summary = ""
 
-    private let client: CopyClient
+    private let client: PeerClient
 
     /// Lets all members read their files, and compares their digests. No leader is needed.
     ///
@@ -22,8 +22,8 @@ package struct ClusterVerification: Sendable {
             let context = try TLSCredentials.context(for: tls)
             dial = Connector.encrypting(dial, tls.knowing(seeds: seeds.compactMap { DqliteAddress($0) })) { context }
         }
-        self.client = CopyClient(dial: dial, eventLoops: MultiThreadedEventLoopGroup.singleton)
-        let answers = await self.client.ask(seeds)
+        self.client = PeerClient(dial: dial, usesTLS: tls != nil)
+        let answers = await self.client.askAll(seeds, VerifyRequest(), timeout: .seconds(5))
         let known = answers.values.compactMap { try? $0.get() }.filter { !$0.servers.isEmpty }
         guard let newest = known.max(by: { $0.copy.index < $1.copy.index }) else {
             let reasons = seeds.map { seed in
@@ -67,7 +67,9 @@ package struct ClusterVerification: Sendable {
     private mutating func reports(
         of servers: inout [Server], in cluster: UInt64, at index: UInt64 = 0, readsPages: Bool = false
     ) async -> [CopyReport] {
-        let answers = await self.client.ask(servers.map(\.address), at: index, readsPages: readsPages)
+        let answers = await self.client.askAll(
+            servers.map(\.address), VerifyRequest(index: index, readsPages: readsPages),
+            timeout: readsPages ? .hours(6) : .seconds(5))
         var reports: [CopyReport] = []
         servers.removeAll { server in
             let problems: [String]

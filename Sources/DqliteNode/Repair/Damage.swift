@@ -1,36 +1,24 @@
 import Logging
-import Synchronization
 
 /// A problem with the files of a node.
-struct Damage: Sendable {
+struct Damage: Equatable, Sendable {
     /// The first problem, which names its file.
     var problem: String
     /// Whether a database differs from the other copies although its file is intact. It may then be the right one.
     var isDifference = false
 }
 
-/// Collects the damage that a running member finds, and tells the operator.
-final class DamageReport: Sendable {
-    private let first = Mutex<Damage?>(nil)
-    private let logger: Logger
-
-    init(logger: Logger) { self.logger = logger }
-
-    /// The damage so far, or `nil` if there is none.
-    var damage: Damage? { self.first.withLock { $0 } }
-
-    func add(_ damage: Damage) {
-        let isKnown = self.first.withLock { first in
-            let isKnown = first?.problem == damage.problem
-            first = first ?? damage
-            if damage.isDifference { first?.isDifference = true }
-            return isKnown
+extension Member {
+    /// Adds damage to the state of the member, and tells the operator unless it is known.
+    func record(_ damage: Damage) {
+        var isKnown = false
+        self.state.change { state in
+            isKnown = state.damage?.problem == damage.problem
+            state.damage = state.damage ?? damage
+            if damage.isDifference { state.damage?.isDifference = true }
         }
         if !isKnown { self.logger.log(damage) }
     }
-
-    /// Logs the damage again, if there is any.
-    func remind() { if let damage = self.damage { self.logger.log(damage) } }
 }
 
 extension Logger {

@@ -4,6 +4,7 @@ package import DqliteMembership
 import DqliteProtocol
 import DqliteRaft
 import Logging
+import NIOCore
 import ServiceLifecycle
 import Synchronization
 
@@ -35,8 +36,8 @@ extension DqliteNode {
     /// Throws if the identity was copied from a member that is running, and another member belongs at this address.
     func checkIsNoCopy(_ identity: NodeIdentity, in directory: DataDirectory, _ founders: Founders?) async throws {
         guard self.otherAddresses(founders).contains(identity.address) else { return }
-        let client = self.configuration.copyClient
-        guard let owner = try? await client.ask([identity.address]).values.first?.get(),
+        let peers = self.configuration.peers
+        guard let owner = try? await peers.ask(identity.address, VerifyRequest(), timeout: .seconds(5)),
             owner.copy.serverID == identity.nodeID,
             let own = owner.servers.first(where: { $0.address == self.configuration.ownAddress }),
             own.serverID != identity.nodeID
@@ -57,20 +58,16 @@ extension DqliteNode {
         }
         let hasLeader: Void? = try? await cancelWhenGracefulShutdown {
             var reminder = ContinuousClock.now
-            while true {
+            try await Backoff(longest: .milliseconds(250)).retry {
                 if ContinuousClock.now >= reminder {
                     self.logger.log(Damage(problem: problem))
                     reminder = .now + .seconds(60)
                 }
                 let addresses = self.otherAddresses(await founders?.refreshed())
-                let members = try? await Joining.members(ledByOneOf: addresses, self.configuration)
+                let members = try? await self.configuration.peers.askLeader(knownTo: addresses, ClusterRequest.members)
                 // Another cluster may be running at these addresses.
-                if members?.contains(where: { $0.serverID == id || $0.address == self.configuration.ownAddress })
-                    == true
-                {
-                    return
-                }
-                try await Task.sleep(for: .milliseconds(250))
+                let own = self.configuration.ownAddress
+                return members?.response.servers.contains { $0.serverID == id || $0.address == own } ?? false
             }
         }
         return hasLeader != nil
@@ -92,7 +89,14 @@ extension Member {
     /// Waits until this node has a complete, intact copy and its role again, and then removes its old files if
     /// they belong to the same cluster.
     func finishRepair() async throws {
-        while await !self.hasCaughtUp { try await Task.sleep(for: .milliseconds(200)) }
+        try await Backoff(longest: .milliseconds(200)).retry {
+            try await self.state.wait(until: self.isIntactMember)
+            guard (try? await self.driver.waitUntilCurrent(atMost: .seconds(5), retries: false)) != nil else {
+                return false
+            }
+            let isRecovered = self.engines.engine?.digests(at: self.driver.applier.applied) != nil
+            return isRecovered && self.isIntactMember(self.state.current)
+        }
         guard let cluster = self.greeter.cluster else { return }
         do {
             guard let kept = try await DqliteNode.blocking({ try self.directory.finishRepair(in: cluster) }) else {
@@ -106,21 +110,7 @@ extension Member {
         }
     }
 
-    private var hasCaughtUp: Bool {
-        get async {
-            guard self.isMember, await self.isCurrent else { return false }
-            let isRecovered = self.engines.engine?.digests(at: self.driver.applier.applied) != nil
-            return isRecovered && self.damage.damage == nil && self.isMember
-                && self.driver.view.configuration[self.id]?.awaitsVote == false
-        }
-    }
-
-    /// Whether this node has applied everything that is committed. Returns `false` if the task is canceled.
-    var isCurrent: Bool {
-        get async {
-            let (results, continuation) = AsyncStream.makeStream(of: Bool.self)
-            self.driver.confirmFreshness(within: .zero) { continuation.yield((try? $0.get()) != nil) }
-            return await results.first { _ in true } ?? false
-        }
+    @Sendable private func isIntactMember(_ state: MemberState) -> Bool {
+        state.damage == nil && self.isMember && self.driver.view.configuration[self.id]?.awaitsVote == false
     }
 }

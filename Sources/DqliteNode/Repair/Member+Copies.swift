@@ -7,24 +7,24 @@ import Synchronization
 
 /// Describes this node's databases to others, and compares them with those of the other members (rule 45).
 extension Member {
-    /// Responds to a request for a report. `completion` is called on any thread.
-    func reportCopy(
-        _ request: VerifyRequest, completion: @escaping @Sendable (Result<CopyReport, EngineError>) -> Void
-    ) {
-        if request.readsPages, self.readsPages.exchange(true, ordering: .acquiring) {
-            return completion(.failure(.busy("the node is already verifying its files; try again later")))
-        }
-        Task {
-            if request.readsPages {
-                try? await self.scan(pause: .zero)
-                self.readsPages.store(false, ordering: .releasing)
+    /// Responds to a request for a report.
+    func reportCopy(_ request: VerifyRequest) async -> Result<CopyReport, EngineError> {
+        if request.readsPages {
+            guard !self.readsPages.exchange(true, ordering: .acquiring) else {
+                return .failure(.busy("the node is already verifying its files; try again later"))
             }
-            let (index, end) = (LogIndex(request.index), ContinuousClock.now + .seconds(2))
-            while self.driver.applier.applied < index, ContinuousClock.now < end {
-                try? await Task.sleep(for: .milliseconds(5))
-            }
-            completion(.success(self.copy(at: index == .zero ? self.driver.applier.applied : index)))
+            defer { self.readsPages.store(false, ordering: .releasing) }
+            guard (try? await self.scan(pause: .zero)) != nil else { return .failure(.isStopping) }
         }
+        let (index, applier) = (LogIndex(request.index), self.driver.applier)
+        // Each wait ends after a second.
+        for _ in 0..<2 where applier.applied < index {
+            let isOver = Watchers(false)
+            self.driver.freshness.wait(for: index, within: nil, leader: nil) { _ in isOver.change { $0 = true } }
+            self.driver.freshness.applied(through: applier.applied)
+            _ = try? await isOver.wait(until: { $0 })
+        }
+        return .success(self.copy(at: index == .zero ? applier.applied : index))
     }
 
     private func copy(at index: LogIndex) -> CopyReport {
@@ -32,7 +32,7 @@ extension Member {
         let digests = index <= self.driver.applier.applied ? engine?.digests(at: index) : nil
         var problems = engine?.damage ?? [:]
         // The log and the identity belong to no database.
-        if problems.isEmpty, let damage = self.damage.damage { problems[DatabaseKey("")] = damage.problem }
+        if problems.isEmpty, let damage = self.state.current.damage { problems[DatabaseKey("")] = damage.problem }
         return CopyReport(
             serverID: self.id.rawValue, clusterNumber: self.greeter.cluster?.number ?? 0,
             index: digests == nil ? 0 : index.rawValue,
@@ -70,7 +70,7 @@ extension Member {
             let isDue = ContinuousClock.now >= reminder
             if isDue, !confirmed.isEmpty { reminder = .now + .seconds(60) }
             for difference in confirmed { self.handle(difference, logs: isDue) }
-            if round.isAccepted || !confirmed.isEmpty { self.isDisputed.store(!round.isAccepted, ordering: .relaxed) }
+            if round.isAccepted || !confirmed.isEmpty { self.state.change { $0.isDisputed = !round.isAccepted } }
             if isSettled, round.isAccepted || .now - withoutLeader > .seconds(3) {
                 self.driver.awaitsComparison.store(false, ordering: .relaxed)
             }
@@ -84,8 +84,9 @@ extension Member {
         let own = self.copy(at: self.driver.applier.applied)
         guard own.index != 0 else { return Round() }
         let addresses = others.map { self.transport.address(of: $0.id) ?? $0.address }
-        let client = self.configuration.copyClient
-        let responses = await client.ask(addresses, at: own.index).compactMapValues { try? $0.get().copy }
+        let responses = await self.configuration.peers
+            .askAll(addresses, VerifyRequest(index: own.index), timeout: .seconds(5))
+            .compactMapValues { try? $0.get().copy }
         let reports =
             zip(others, addresses).compactMap { server, address -> CopyReport? in
                 guard let copy = responses[address], copy.serverID == server.id.rawValue else { return nil }
@@ -112,7 +113,7 @@ extension Member {
         }
         let problem =
             "the file \(self.directory.databases)/\(difference.database) differs from the copies of most voters"
-        self.damage.add(Damage(problem: problem, isDifference: true))
+        self.record(Damage(problem: problem, isDifference: true))
         self.engines.engine?.reject(difference.database, because: problem)
     }
 }

@@ -14,7 +14,7 @@ extension Member {
         while true {
             let duration = try await ContinuousClock().measure { try await self.scan(pause: .milliseconds(125)) }
             try await Task.sleep(for: max(.seconds(60), duration * 9))
-            self.damage.remind()
+            if let damage = self.state.current.damage { self.logger.log(damage) }
         }
     }
 
@@ -49,7 +49,7 @@ extension Member {
 
     /// Reports damage. If another node can take over, this node hands over and later replaces its data.
     func found(_ damage: Damage) {
-        self.damage.add(damage)
+        self.record(damage)
         self.driver.append(.damaged)
     }
 }

@@ -27,8 +27,16 @@ final class Snapshots: Sendable {
     }
 
     private let state = Mutex(State())
+    private let senders = ThreadOwner()
+    private let installers = ThreadOwner()
 
     func serve(_ member: Member) { self.state.withLock { $0.member = member } }
+
+    /// Waits for an installation, which replaces the engine, and for the threads that send. Starts no others.
+    func stop(closeEngine: () -> Void) {
+        self.installers.join()
+        self.senders.join(interrupt: closeEngine)
+    }
 
     // MARK: Sending
 
@@ -43,8 +51,7 @@ final class Snapshots: Sendable {
             return (member, state.lastStream)
         }
         guard let (member, stream) = job else { return }
-        let hasBegun = startThread { self.send(to: node, stream: stream, member) }
-        if !hasBegun {
+        if !self.senders.start({ self.send(to: node, stream: stream, member) }), !self.senders.isClosed {
             self.ended(node, stream: stream, member, .failure(SnapshotError(.cancelled, "cannot start a thread")))
         }
     }
@@ -57,7 +64,7 @@ final class Snapshots: Sendable {
                 throw SnapshotError(.cancelled, "the node is no longer a member")
             }
             // The receiver would agree with this node, and the two could outvote the right copy (rule 45).
-            if member.isDisputed.load(ordering: .relaxed) || member.driver.awaitsComparison.load(ordering: .relaxed) {
+            if member.state.current.isDisputed || member.driver.awaitsComparison.load(ordering: .relaxed) {
                 throw SnapshotError(.cancelled, "this node's data differs from another copy, or was not compared yet")
             }
             // From here on, the log keeps the entries that the receiver will need.
@@ -152,7 +159,10 @@ final class Snapshots: Sendable {
         let receiver = SnapshotReceiver(directory: member.directory, accept: accept) { result in
             switch result {
             case .success(let installation):
-                if !startThread({ self.install(installation, member) }) { member.failed("cannot start a thread") }
+                // If the member has ended, the next start finds the snapshot and installs it.
+                if !self.installers.start({ self.install(installation, member) }), !self.installers.isClosed {
+                    member.state.fail("cannot start a thread")
+                }
             case .failure(let error):
                 if reception.isWanted.load(ordering: .acquiring) {
                     member.logger.warning("Cannot receive the snapshot", metadata: ["error": "\(error)"])
@@ -188,7 +198,7 @@ final class Snapshots: Sendable {
             member.logger.notice("Installed a snapshot", metadata: ["dqlite.index": "\(index)"])
         } catch {
             let reason = (error as? EngineError)?.message ?? "\(error)"
-            member.failed("cannot install a snapshot: \(reason)")
+            member.state.fail("cannot install a snapshot: \(reason)")
         }
     }
 }

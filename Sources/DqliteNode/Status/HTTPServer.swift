@@ -14,17 +14,18 @@ final class HTTPServer: Sendable {
     private static let timeLimit = TimeAmount.seconds(10)
 
     private let node: DqliteNode
+    private let tasks: TaskOwner
     /// The listening socket, and the open connections with the oldest first.
     private let channels = Mutex<(listener: (any Channel)?, open: [any Channel])>((nil, []))
 
-    private init(node: DqliteNode) { self.node = node }
+    private init(node: DqliteNode, tasks: TaskOwner) { (self.node, self.tasks) = (node, tasks) }
 
     /// Starts a server, or returns `nil` if the configuration of the node has no address for it.
-    static func start(for node: DqliteNode) async throws -> HTTPServer? {
+    static func start(for node: DqliteNode, tasks: TaskOwner) async throws -> HTTPServer? {
         guard let address = node.configuration.httpAddress else { return nil }
         let name = node.configuration.name(of: .http)
         let (host, port) = try address.tcpEndpoint(name, ports: 0...65535)
-        let server = HTTPServer(node: node)
+        let server = HTTPServer(node: node, tasks: tasks)
         do {
             let resolved = try await DqliteNode.blocking { try Listener.address(of: host, port: port) }
             let listener = try await ServerBootstrap(group: node.configuration.eventLoops)
@@ -94,8 +95,7 @@ final class HTTPServer: Sendable {
         if request.method != .HEAD {
             channel.write(HTTPServerResponsePart.body(.byteBuffer(ByteBuffer(string: text))), promise: nil)
         }
-        try? await channel.writeAndFlush(HTTPServerResponsePart.end(nil))
-        channel.close(promise: nil)
+        channel.writeAndFlush(HTTPServerResponsePart.end(nil)).whenComplete { _ in channel.close(promise: nil) }
     }
 
     private final class Handler: ChannelInboundHandler {
@@ -107,7 +107,8 @@ final class HTTPServer: Sendable {
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
             guard case .head(let request) = self.unwrapInboundIn(data), let server = self.server.take() else { return }
-            Task { [channel = context.channel] in await server.respond(to: request, on: channel) }
+            let channel = context.channel
+            if !server.tasks.start({ await server.respond(to: request, on: channel) }) { context.close(promise: nil) }
         }
 
         func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }

@@ -16,8 +16,9 @@ extension Member {
         report.serving = self.driver.isServing
         report.appliedIndex = self.driver.appliedIndex.rawValue
         report.failureDomain = self.configuration.failureDomain
-        if self.isDisputed.load(ordering: .relaxed) { report.problem = "its databases differ from other copies" }
-        if let damage = self.damage.damage { report.problem = damage.problem }
+        let state = self.state.current
+        if state.isDisputed { report.problem = "its databases differ from other copies" }
+        if let damage = state.damage { report.problem = damage.problem }
         for position in report.members.indices where report.members[position].follows {
             let id = NodeID(report.members[position].id)
             report.members[position].connectionError = self.transport.failure(of: id) ?? ""
@@ -46,18 +47,20 @@ extension Member {
         }
     }
 
+    /// Returns the reports of the nodes at these addresses that respond within 2 seconds.
+    func reports(of addresses: [String]) async -> [NodeReport] {
+        await self.configuration.peers.askAll(addresses, StatusRequest()).values.compactMap { try? $0.get().report }
+    }
+
     /// Returns why this node is not a member that has current data, or `nil` if it is one. Takes up to a second.
     func obstacleToReadiness() async -> String? {
         guard self.isMember, let own = self.driver.view.configuration[self.id] else {
             return "this node is not a member of a cluster"
         }
         if own.role == .spare { return "this node is a spare, which has no data" }
-        if self.damage.damage != nil { return "this node has damaged files" }
-        let (results, continuation) = AsyncStream.makeStream(of: Bool.self)
-        let timeout = self.configuration.eventLoops.any().scheduleTask(in: .seconds(1)) { continuation.finish() }
-        defer { timeout.cancel() }
-        self.driver.confirmFreshness(within: .seconds(1)) { continuation.yield((try? $0.get()) != nil) }
-        guard await results.first(where: { _ in true }) == true else {
+        if self.state.current.damage != nil { return "this node has damaged files" }
+        guard (try? await self.driver.waitUntilCurrent(within: .seconds(1), atMost: .seconds(1), retries: false)) != nil
+        else {
             let hasLeader = ((try? await self.reportOfRaft())?.leaderID ?? 0) != 0
             return hasLeader ? "this node lags behind the leader" : "this node knows no leader"
         }

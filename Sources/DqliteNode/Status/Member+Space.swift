@@ -16,11 +16,11 @@ extension Member {
         let addresses = responding.keys.compactMap(self.transport.address(of:))
         guard !addresses.isEmpty else { return nil }
         let reports = Monitor<[NodeReport]?>(nil)
-        Task { [client = self.configuration.copyClient] in
-            let found = await client.askForReports(addresses)
-            reports.withLock { $0 = found }
-            reports.wake()
+        let isAsking = self.tasks.start {
+            let found = await self.reports(of: addresses)
+            reports.update { $0 = found }
         }
+        guard isAsking else { return nil }
         return Self.shortage(
             of: size, in: reports.wait(atMost: .seconds(3)) { $0 } ?? [],
             dispensable: addresses.count - configuration.voters.count / 2,

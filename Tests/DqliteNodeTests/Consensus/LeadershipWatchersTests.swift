@@ -6,17 +6,18 @@ import Testing
 @Suite struct LeadershipWatchersTests {
     @Test func nodeServesOnlyWhileRaftAndTheApplierAgree() async {
         let watchers = LeadershipWatchers()
+        let state = watchers.makeMemberState()
         var view = ClusterView(configuration: Configuration())
         func isServing() async -> Bool? { await watchers.leadership.watch().first { _ in true }?.isServing }
 
-        watchers.changed(serving: true)
+        state.change { ($0.isRunning, $0.isApplierLeading) = (true, true) }
         #expect(await isServing() == false)
         (view.role, view.term) = (.leader, Term(2))
-        watchers.changed(view)
+        state.change { $0.view = view }
         #expect(await isServing() == true)
         // The applier learns of the next term later.
         (view.role, view.term) = (.follower, Term(3))
-        watchers.changed(view)
+        state.change { $0.view = view }
         #expect(await isServing() == false)
     }
 }

@@ -21,7 +21,7 @@ import Testing
     @Test func transportForgetsFormerMembers() {
         let transport = PeerTransport(
             greeter: Self.greeter(), group: EmbeddedEventLoop(),
-            dial: { $1.makeFailedFuture(ControlClientError.closed) }, logger: RecordedCluster.logger)
+            dial: { $1.makeFailedFuture(PeerClientError.closed) }, logger: RecordedCluster.logger)
         let ids = (2...641).map { NodeID(UInt64($0)) }
         for id in ids {
             transport.update(Configuration(servers: [.init(id: id, address: "127.0.0.1:2", role: .voter)]))

@@ -37,7 +37,7 @@ import Testing
             self.transport = PeerTransport(
                 greeter: PeerStreamTests.greeter(1, address: "127.0.0.1:19010"), group: self.loop,
                 dial: { address, loop in
-                    if unreachable.value.contains(address) { return loop.makeFailedFuture(ControlClientError.closed) }
+                    if unreachable.value.contains(address) { return loop.makeFailedFuture(PeerClientError.closed) }
                     let channel = EmbeddedChannel(loop: channels.eventLoop as! EmbeddedEventLoop)
                     channels.value.append(channel)
                     return loop.makeCompletedFuture { try SocketAddress(ipAddress: "127.0.0.1", port: 1) }

@@ -63,7 +63,7 @@ struct RecordedCluster {
             configuration.start = .join([first], role: self.roles[id] ?? .voter)
         }
         configuration.dial = { [ports = self.ports] address, eventLoop in
-            guard let port = ports[address] else { return eventLoop.makeFailedFuture(ControlClientError.closed) }
+            guard let port = ports[address] else { return eventLoop.makeFailedFuture(PeerClientError.closed) }
             return Connector.dialPeer("127.0.0.1:\(port)", eventLoop)
         }
         return DqliteNode(configuration: configuration, logger: Self.logger)

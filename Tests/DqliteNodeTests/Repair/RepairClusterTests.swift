@@ -188,7 +188,7 @@ import Testing
             #expect(cluster.logged("Moved this node's data").isEmpty)
             // A snapshot would give its sender a majority.
             let member = try #require(cluster.nodes.node(2)?.member.withLock { $0 })
-            try await cluster.wait { member.isDisputed.load(ordering: .relaxed) }
+            try await cluster.wait { member.state.current.isDisputed }
             member.snapshots.needed(by: NodeID(3))
             try await cluster.wait { cluster.logged("Cannot send a snapshot").contains { $0.contains("differs") } }
         }
