@@ -1,6 +1,7 @@
 # Each target installs the packages that it needs, or prints what to install. `make help` shows the text after `##`.
 .PHONY: help demo example service test test-long lint format generate check-schema simulate torture crash-test
 .PHONY: check-api documentation compare-queries fuzz interop benchmark install install-c test-c soak check-platforms
+.PHONY: simulate-programs
 
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
@@ -72,6 +73,10 @@ simulate: ## Simulate clusters with faults (SEEDS=1000, SECONDS=N, or SEED=N)
 	@scripts/install-dependencies sqlite
 	@scripts/simulate $(if $(SEED),--seed $(SEED) --trace,$(if $(SEEDS),--seeds $(SEEDS)) \
 	    $(if $(SECONDS),--seconds $(SECONDS)) $(if $(SEEDS)$(SECONDS),,--seeds 1000))
+
+simulate-programs: ## Run the real programs in simulated time with faults (SECONDS=120, or SEED=N)
+	@scripts/install-dependencies sqlite
+	@scripts/simulate-programs $(if $(SEED),--seed $(SEED) --trace,--seconds $(or $(SECONDS),120))
 
 # SEED=N, NODES=N, TLS=yes, and FAULTS=kill,stop,partition,... are optional.
 torture: ## Run a real cluster under faults and check what clients saw (MINUTES=2)

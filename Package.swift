@@ -268,7 +268,8 @@ let package = Package(
         .executableTarget(
             name: "torture",
             dependencies: [
-                "Dqlite", "DqliteFraming", "DqliteProtocol", "NodeProcess", "TestSupport", "TortureChecks",
+                "Dqlite", "DqliteFraming", "DqliteProtocol", "DqliteRaft", "NodeProcess", "TestSupport",
+                "TortureChecks",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),

@@ -8,11 +8,15 @@ struct FileDamage {
     private let damage: Damage
     private let directory: String
     private let olderCopy: String
+    private let database: String?
     private var random: SeededRandom
     private var files: FileManager { .default }
 
-    /// - Parameter olderCopy: The path of an older copy of the directory.
-    init(_ damage: Damage, to directory: String, olderCopy: String) {
+    /// - Parameters:
+    ///   - olderCopy: The path of an older copy of the directory.
+    ///   - database: The only database that may be damaged, or `nil` for any.
+    init(_ damage: Damage, to directory: String, olderCopy: String, database: String? = nil) {
+        self.database = database
         self.damage = damage
         self.directory = directory
         self.olderCopy = olderCopy
@@ -92,7 +96,7 @@ struct FileDamage {
             return names.filter(isWanted).sorted().map { folder + "/" + $0 }
         }
         switch kind {
-        case .database: return names(in: "/databases") { $0.hasSuffix(".db") }
+        case .database: return names(in: "/databases") { $0.hasSuffix(self.database ?? ".db") }
         case .checksums: return names(in: "/checksums")
         case .segment: return names(in: "/log") { $0.hasPrefix("segment-0") }
         case .term: return names(in: "/log") { !$0.hasPrefix("segment-") && $0 != "lock" }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Dqlite
+import DqliteRaft
 import Foundation
 import Logging
 import ServiceLifecycle
@@ -32,6 +33,17 @@ struct NodeWithClients: AsyncParsableCommand {
         var runsCounter: Bool?
         /// Whether the process also runs a ``ReadClient``.
         var checksReads: Bool?
+        var simulation: Simulation?
+    }
+
+    /// The settings of a simulated run, which replace the ports and the directory.
+    struct Simulation: Codable, Sendable {
+        /// The path of the node's settings file.
+        var file: String
+        var pace: Int
+        var logSize: Int
+        /// The newest version of a cluster that the node supports, unless it is that of this program.
+        var version: UInt8?
     }
 
     /// The clients for each workload.
@@ -48,7 +60,7 @@ struct NodeWithClients: AsyncParsableCommand {
 
         // The numbers of processes must not overlap.
         let process = settings.node << 16 + settings.start
-        let run = RunState(began: settings.began, lastNumber: process << 32)
+        let run = RunState(began: settings.began, lastNumber: process << 32, pace: settings.simulation?.pace ?? 1)
         let (databases, clients) =
             try settings.runsCounter == true
             ? Self.counter(settings, run, logger) : Self.workloads(settings, run, process: process, logger)
@@ -61,6 +73,8 @@ struct NodeWithClients: AsyncParsableCommand {
             printLine("torture: \(error)")
             throw ExitCode.failure
         }
+        // The simulated system reports threads that still change the directory.
+        if settings.simulation != nil { try await Task.sleep(for: .seconds(1)) }
     }
 
     private typealias Client = @Sendable () async -> Void
@@ -73,7 +87,7 @@ struct NodeWithClients: AsyncParsableCommand {
         var databases = [first] + workloads.dropFirst().map { DqliteDatabase($0.database, on: first) }
         var clients: [Client] = []
         for (workload, database) in zip(workloads, databases) {
-            for _ in 0..<Self.clients {
+            for _ in 0..<(settings.simulation == nil ? Self.clients : 1) {
                 let client = WorkloadClient(number: process << 8 + clients.count, client: database.client)
                 clients.append { await client.run(workload, seed: settings.seed, run: run) }
             }
@@ -105,6 +119,12 @@ struct NodeWithClients: AsyncParsableCommand {
     }
 
     private static func configuration(_ settings: Settings) -> DqliteConfiguration {
+        if let simulation = settings.simulation {
+            var configuration = DqliteConfiguration.file(simulation.file)
+            configuration.node.smallLogSize = simulation.logSize
+            if let version = simulation.version { configuration.node.newestVersion = .init(rawValue: version) }
+            return configuration
+        }
         var configuration = DqliteConfiguration(
             members: settings.members.map { .hostname("127.0.0.1", port: $0) },
             address: .hostname("127.0.0.1", port: settings.port), dataDirectory: settings.dataDirectory)

@@ -68,7 +68,7 @@ struct ReadClient: Sendable {
                     var random = SeededRandom(seed: seed &+ UInt64(index))
                     while !Task.isCancelled {
                         await step(&random)
-                        await pause(.milliseconds(random.below(60)))
+                        await pause(.milliseconds(random.below(max(60, 8 * self.run.pace))))
                     }
                 }
             }

@@ -20,13 +20,16 @@ final class RunState: Sendable {
     }
 
     let clock: RunClock
+    /// The factor by which the pauses of clients are longer than usual.
+    let pace: Int
     private let state = Mutex(State())
     private let counter: Atomic<Int>
 
     /// - Parameters:
     ///   - began: The start of the run, which is the same in all processes.
     ///   - lastNumber: The number after which ``nextNumber()`` starts. Other processes of the run use other ranges.
-    init(began: ContinuousClock.Instant = .now, lastNumber: Int = 0) {
+    init(began: ContinuousClock.Instant = .now, lastNumber: Int = 0, pace: Int = 1) {
+        self.pace = pace
         self.clock = RunClock(began: began)
         self.counter = Atomic(lastNumber)
     }

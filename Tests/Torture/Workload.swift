@@ -72,7 +72,7 @@ struct WorkloadClient: Sendable {
         var random = SeededRandom(seed: seed &+ UInt64(self.number) &* 7919)
         while !run.isOver {
             await workload.step(self, random: &random)
-            await pause(.milliseconds(random.below(8)))
+            await pause(.milliseconds(random.below(8 * run.pace)))
         }
     }
 }

@@ -28,6 +28,8 @@ package struct Damage: Hashable, Sendable, CustomStringConvertible {
     /// The seed that selects the file and the bytes.
     package var seed: UInt64 = 0
 
+    package init(way: Way, file: File?, seed: UInt64 = 0) { (self.way, self.file, self.seed) = (way, file, seed) }
+
     /// Each way with each kind of file to which it applies.
     package static let all: [Damage] = Way.allCases.flatMap { way -> [Damage] in
         switch way {

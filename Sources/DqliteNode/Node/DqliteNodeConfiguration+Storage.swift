@@ -34,7 +34,7 @@ extension DqliteNodeConfiguration {
     /// The configuration of the log.
     var log: LogConfiguration {
         var log = LogConfiguration()
-        log.maximumLogSize = self.storage.maximumLogSize
+        log.maximumLogSize = self.smallLogSize ?? self.storage.maximumLogSize
         log.segmentSize = self.storage.logSegmentSize
         // A batch ends when it reaches the maximum transaction size, so its last transaction can make it almost twice
         // as large. The factor 3 also leaves space for headers.

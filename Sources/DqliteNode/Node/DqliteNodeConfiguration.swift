@@ -1,5 +1,5 @@
 import DqliteEngine
-import DqliteRaft
+package import DqliteRaft
 public import NIOCore
 
 /// The configuration of a ``DqliteNode``.
@@ -108,7 +108,9 @@ public struct DqliteNodeConfiguration: Sendable {
     /// How the node finds members by their names.
     var discovery = Discovery.Settings()
     /// The newest version that the node supports. Tests lower it to imitate an older program.
-    var newestVersion = ClusterVersion.newest
+    package var newestVersion = ClusterVersion.newest
+    /// A limit for the log below the range of the setting, with which simulated nodes soon need snapshots.
+    package var smallLogSize: Int?
     var clusterSecret: ClusterSecret?
     var previousClusterSecret: ClusterSecret?
     /// The content of the files for TLS. The node sets this in its own copy of the configuration.

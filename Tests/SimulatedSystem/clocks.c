@@ -1,0 +1,90 @@
+// Time and randomness.
+#include "system.h"
+
+#include <sched.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <sys/time.h>
+#include <unistd.h>
+
+// The time of day when the monotonic clocks show zero: the start of 2030.
+static const instant epoch = 1893456000 * SECOND;
+
+// SplitMix64.
+uint64_t random_below(uint64_t count) {
+    uint64_t value = world->random += 0x9e3779b97f4a7c15;
+    value = (value ^ value >> 30) * 0xbf58476d1ce4e5b9;
+    value = (value ^ value >> 27) * 0x94d049bb133111eb;
+    return count == 0 ? 0 : (value ^ value >> 31) % count;
+}
+
+void random_bytes(void *bytes, size_t count) {
+    for (size_t index = 0; index < count; index++) ((uint8_t *)bytes)[index] = (uint8_t)random_below(256);
+}
+
+instant duration_of(const struct timespec *time) {
+    // Leave room to add the current time.
+    return earlier(time->tv_sec, NEVER / SECOND / 2) * SECOND + time->tv_nsec;
+}
+
+instant instant_of(const struct timespec *time) {
+    instant value = duration_of(time);
+    return value >= epoch ? value - epoch : value;
+}
+
+EXPORT int clock_gettime(clockid_t clock, struct timespec *time) {
+    if (!is_simulated()) return REAL(clock_gettime)(clock, time);
+    preempt(100);
+    // Work takes time, so that a loop which watches the clock ends.
+    world->now += MICROSECOND / 2;
+    instant now = world->now + (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE ? epoch : 0);
+    *time = (struct timespec){now / SECOND, now % SECOND};
+    return 0;
+}
+
+EXPORT int gettimeofday(struct timeval *restrict time, void *restrict zone) {
+    (void)zone;
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    *time = (struct timeval){now.tv_sec, now.tv_nsec / MICROSECOND};
+    return 0;
+}
+
+EXPORT time_t time(time_t *result) {
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    if (result) *result = now.tv_sec;
+    return now.tv_sec;
+}
+
+EXPORT int nanosleep(const struct timespec *duration, struct timespec *rest) {
+    if (!is_simulated()) return REAL(nanosleep)(duration, rest);
+    block(NULL, world->now + duration_of(duration));
+    return 0;
+}
+
+EXPORT int usleep(useconds_t duration) {
+    return nanosleep(&(struct timespec){duration / 1000000, duration % 1000000 * MICROSECOND}, NULL);
+}
+
+EXPORT unsigned sleep(unsigned duration) {
+    return (unsigned)nanosleep(&(struct timespec){duration, 0}, NULL);
+}
+
+EXPORT int sched_yield(void) {
+    return is_simulated() ? usleep(1) : REAL(sched_yield)();
+}
+
+EXPORT ssize_t getrandom(void *bytes, size_t count, unsigned flags) {
+    if (!is_simulated()) return REAL(getrandom)(bytes, count, flags);
+    random_bytes(bytes, count);
+    return (ssize_t)count;
+}
+
+EXPORT int getentropy(void *bytes, size_t count) {
+    return getrandom(bytes, count, 0) < 0 ? -1 : 0;
+}
+
+EXPORT void arc4random_buf(void *bytes, size_t count) {
+    if (getrandom(bytes, count, 0) < 0) abort();
+}

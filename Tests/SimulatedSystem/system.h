@@ -1,0 +1,183 @@
+// A library that runs unchanged programs in simulated time. It replaces the clocks, the randomness, the scheduling of
+// threads, TCP, and the syncs of files in glibc. Preload it with `SIMULATED_SEED=N`; child processes take part too.
+//
+// Only one thread of all these processes runs at a time, so the state below needs no locks, and the seed decides all.
+#pragma once
+
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <netinet/in.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/epoll.h>
+#include <sys/types.h>
+#include <time.h>
+
+#define EXPORT __attribute__((visibility("default")))
+
+// The function of glibc that this library has replaced.
+#define REAL(name)                                                                                                     \
+    ({                                                                                                                 \
+        static __typeof__(name) *real_function;                                                                        \
+        if (!real_function) real_function = dlsym(RTLD_NEXT, #name);                                                   \
+        real_function;                                                                                                 \
+    })
+
+enum { MACHINES = 10, THREADS = 1024, SOCKETS = 2048, DESCRIPTORS = 4096, WINDOW = 128 << 10, SEGMENTS = 64 };
+
+// A time or a duration in nanoseconds.
+typedef int64_t instant;
+#define MICROSECOND ((instant)1000)
+#define MILLISECOND (1000 * MICROSECOND)
+#define SECOND (1000 * MILLISECOND)
+#define NEVER INT64_MAX
+
+// A machine runs one process at a time. Machine 0 runs the first process, and machine N has the address 127.0.0.N.
+struct machine {
+    pid_t process;
+    bool is_paused;
+    bool is_off;
+    // A signal that the process has not received yet, or 0.
+    int signal;
+    // The folder that is the machine's disk.
+    char disk[256];
+    // The size of the disk, or 0 if it is never full.
+    int64_t capacity;
+    // The longest time that a sync takes, and the time before which none ends.
+    instant sync_time, hangs_until;
+};
+
+struct thread {
+    bool exists;
+    int machine;
+    // A futex, which is 1 if the thread may run.
+    uint32_t has_turn;
+    // What the thread waits for, or NULL if something has woken it.
+    const void *key;
+    // Whether it waits in epoll.
+    bool polls;
+    // The time from which it can run.
+    instant due;
+};
+
+// One direction between two machines.
+struct link {
+    bool is_cut;
+    instant delay;
+};
+
+struct socket {
+    enum { UNUSED, NEW, LISTENING, CONNECTING, UNACCEPTED, CONNECTED, CLOSED } state;
+    int machine;
+    // The number of descriptors.
+    int references;
+    struct socket *peer, *listener;
+    struct sockaddr_in local, remote;
+    // The key of the thread that polls the socket.
+    const void *poller;
+    int error;
+    bool is_reset;
+    // When the connection is established, and when the end of the peer's data arrives.
+    instant connect_due, end_due;
+    // The numbers of bytes that the peer has sent, that have arrived, and that were read.
+    uint64_t sent, arrived, read;
+    // The bytes on their way.
+    struct {
+        instant due;
+        uint64_t end;
+    } segments[SEGMENTS];
+    unsigned first_segment, next_segment;
+};
+
+// The state that all processes share, at the same address.
+struct world {
+    instant now;
+    uint64_t random, switches, digest;
+    struct thread *running;
+    // A thread that has passed on its turn, but may not have ended yet.
+    pid_t ending_process, ending_thread;
+    // The first thread of the process that is starting.
+    struct thread *starting;
+    int thread_count, socket_count;
+    uint16_t last_port;
+    struct machine machines[MACHINES];
+    struct link links[MACHINES][MACHINES];
+    struct thread threads[THREADS];
+    struct socket sockets[SOCKETS];
+    char windows[SOCKETS][WINDOW];
+};
+
+// What a file descriptor of this process stands for.
+struct descriptor {
+    enum { UNKNOWN, OTHER, DISK_FILE, SOCKET, TIMER } kind;
+    struct socket *socket;
+    // When a timer expires, or 0.
+    instant due;
+    // The registration with epoll.
+    struct descriptor *poller;
+    struct epoll_event interest;
+};
+
+extern struct world *world;
+extern __thread struct thread *self __attribute__((tls_model("initial-exec")));
+extern struct descriptor descriptors[DESCRIPTORS];
+
+static inline instant earlier(instant one, instant other) {
+    return one < other ? one : other;
+}
+
+static inline int failure(int code) {
+    errno = code;
+    return -1;
+}
+
+// MARK: processes.c
+
+// Joins the simulation if this process has not yet. Returns whether the calling thread takes part.
+bool is_simulated(void);
+_Noreturn void stop(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+// MARK: scheduler.c
+
+struct thread *add_thread(int machine);
+// Lets other threads run until `wake` is called with the key, or until `due`. Returns `false` if the time has come.
+bool block(const void *key, instant due);
+// Wakes up to `count` threads of this process, and returns their number.
+int wake(const void *key, int count);
+// Lets the threads of a machine that wait for a key continue at `due`.
+void wake_at(int machine, const void *key, instant due);
+// Lets other threads run with a probability of one in `count`.
+void preempt(uint64_t count);
+// Gives the turn to a thread, without waiting for it to return.
+void pass_turn(void);
+void await_turn(void);
+
+// MARK: clocks.c
+
+uint64_t random_below(uint64_t count);
+void random_bytes(void *bytes, size_t count);
+instant duration_of(const struct timespec *time);
+// Converts a time of any clock.
+instant instant_of(const struct timespec *time);
+
+// MARK: descriptors.c
+
+struct descriptor *descriptor_of(int number);
+// Returns a new descriptor for a socket or a timer, or -1.
+int add_descriptor(struct descriptor descriptor);
+void wake_pollers(int machine);
+
+// MARK: sockets.c
+
+// Returns the events that epoll would report, and lowers `due` to the time at which they may change.
+uint32_t socket_events(struct socket *socket, instant *due);
+ssize_t socket_read(struct socket *socket, void *bytes, size_t count);
+ssize_t socket_write(struct socket *socket, const struct iovec *pieces, int count);
+void socket_close(struct socket *socket);
+
+// MARK: files.c
+
+// Prepares a write to a file. Returns 0 or the code of an error.
+int prepare_change(int number, off_t offset, off_t count);

@@ -1,0 +1,122 @@
+import DqliteClient
+import Foundation
+import NodeProcess
+import TestSupport
+import TortureChecks
+
+/// Faults and operations that cost the cluster a copy. Each begins only when all copies are intact, as other faults
+/// continue.
+extension SimulatedCluster {
+    /// Returns why the cluster is not whole, or `nil` if all wanted nodes are healthy members with intact files.
+    func flaw() async throws -> String? {
+        guard let status = try? await self.administration.status() else { return "no node responds" }
+        let members = status.members.filter { $0.role != .spare && $0.health == .healthy }.map { Int($0.id) }
+        guard status.isHealthy, members.sorted() == self.wanted, members.count == status.members.count else {
+            let members = status.members.map { "node \($0.id) (\($0.role)): \($0.problem ?? $0.health.description)" }
+            return "\(status.summary) \(members.joined(separator: "; "))"
+        }
+        if let problem = try await self.verify() { return problem }
+        for number in self.wanted {
+            self.readLog(of: number)
+            let path = self.machines[number]!.disk.path + "/data"
+            if DamageAlarms.isReplacingData(in: path) { return "node \(number) has not finished its repair" }
+        }
+        return nil
+    }
+
+    func riskData(_ random: inout SeededRandom, until end: Duration) async throws {
+        guard try await self.flaw() == nil, let status = try? await self.administration.status() else { return }
+        for number in Self.numbers { self.machines[number]!.mayRaiseAlarm = false }
+        self.guardedDatabases = []
+        let voters = status.members.filter { $0.role == .voter }.map { Int($0.id) }.shuffled(using: &random)
+        switch random.below(8) {
+        case 0..<3: try await self.changeMembers(random.pick(Array(SimulationPlan.guests)), voters: voters)
+        case 3:
+            let number = random.pick(self.wanted)
+            self.trace("node \(number) loses its disk")
+            self.kill(number)
+            self.losses += 1
+            try self.machines[number]!.disk.erase()
+        case 4, 5:
+            // Damage to the end of the log would need the operator's help (rule 47).
+            let (file, ways): (Damage.File, [Damage.Way]) = random.pick([
+                (.database, [.changed, .shortened, .deleted, .swapped]), (.checksums, [.changed, .deleted]),
+                (.identity, [.changed, .deleted]), (.segment, [.deleted]),
+            ])
+            self.damage(random.pick(self.wanted), Damage(way: random.pick(ways), file: file, seed: random.next()))
+        default:
+            self.count(.damageOnSeveralNodes)
+            for number in voters.dropFirst() {
+                self.damage(number, Damage(way: .changed, file: .database, seed: random.next()))
+            }
+        }
+    }
+
+    /// - Parameter database: The database to damage, or `nil` for any file.
+    func damage(_ number: Int, _ damage: Damage, _ database: String? = nil) {
+        let path = self.machines[number]!.disk.path + "/data"
+        var change = FileDamage(damage, to: path, olderCopy: "", database: database)
+        guard let description = try? change.apply() else { return }
+        self.trace("node \(number) is damaged: \(description)")
+        self.machines[number]!.mayRaiseAlarm = true
+        self.losses += 1
+        for name in description.split(separator: " ") where name.hasPrefix("/databases/") {
+            if let file = inode(at: path + name) { self.spoiledFiles.insert(file) }
+        }
+        self.guardedDatabases = self.lastingDatabases.filter(self.hasGoodCopy)
+    }
+
+    private func hasGoodCopy(of name: String) -> Bool {
+        self.machines.values.contains { machine in
+            // A snapshot moves the files while it replaces them.
+            ["databases", "installing/databases"].contains { folder in
+                inode(at: "\(machine.disk.path)/data/\(folder)/\(name)").map { !self.spoiledFiles.contains($0) } == true
+            }
+        }
+    }
+
+    /// Checks that the nodes have not given up the last good file of a database (rule 45).
+    func checkGoodCopies() {
+        for name in self.guardedDatabases where !self.hasGoodCopy(of: name) {
+            self.report(.lost, "no node has a good copy of \(name) anymore")
+        }
+    }
+
+    /// Damages a node, and erases the other disks as soon as it has moved its files aside.
+    ///
+    /// - Returns: The folder with these files, or `nil` if the repair was too fast.
+    func loseAllDisks(duringRepairOf number: Int) async throws -> String? {
+        let path = self.machines[number]!.disk.path + "/data"
+        self.kill(number)
+        self.damage(number, Damage(way: .deleted, file: .identity))
+        self.guardedDatabases = []
+        for _ in 0..<5000 where !DamageAlarms.isReplacingData(in: path) { await pause(.milliseconds(1)) }
+        guard DamageAlarms.isReplacingData(in: path) else { return nil }
+        self.trace("all nodes are killed, and all but node \(number) lose their disks")
+        for other in Self.numbers {
+            self.kill(other)
+            self.machines[other]!.isWanted = SimulationPlan.founders.contains(other)
+            if other != number { try self.machines[other]!.disk.erase() }
+        }
+        return path + "/damaged/log"
+    }
+
+    /// Lets a guest join the cluster, or removes it if it is a member.
+    private func changeMembers(_ guest: Int, voters: [Int]) async throws {
+        guard self.machines[guest]!.isWanted else {
+            self.trace("node \(guest) joins")
+            self.machines[guest]!.isWanted = true
+            return
+        }
+        guard voters.count(where: { $0 != guest }) >= 3 else { return }
+        self.trace("node \(guest) is removed")
+        self.machines[guest]!.isWanted = false
+        self.kill(guest)
+        while (try? await self.administration.statusWithLeader()).map({ $0.member(named: "\(guest)") != nil }) ?? true {
+            try await Task.sleep(for: .milliseconds(100))
+            try? await self.administration.remove(UInt64(guest))
+        }
+        self.losses += 1
+        try self.machines[guest]!.disk.erase()
+    }
+}

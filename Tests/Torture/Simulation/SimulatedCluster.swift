@@ -1,0 +1,229 @@
+import DqliteClient
+import Foundation
+import Logging
+import NodeProcess
+import TestSupport
+import TortureChecks
+
+/// The machines of a simulated run. It starts their processes again and again, and reads their logs.
+actor SimulatedCluster {
+    struct Machine {
+        let disk: SimulatedDisk
+        var process: ChildProcess?
+        /// Whether its node should run, unless a fault keeps it down.
+        var isWanted = false
+        /// The number of faults that keep it down.
+        var holds = 0
+        var starts = 0
+        var hasFullDisk = false
+        /// Whether the process may end with an error, because its disk has been full since it started.
+        var mayFail = false
+        var isStopping = false
+        /// Whether its files may be damaged.
+        var mayRaiseAlarm = false
+        /// The journals of the clients in its processes, and whether the last one belongs to the current process.
+        var journals: [String] = []
+        var hasClients = false
+        var bytesReadFromLog = 0
+
+        var log: String { self.disk.path + ".log" }
+    }
+
+    /// The machine on which commands run.
+    private static let workstation = 9
+
+    let plan: SimulationPlan
+    let run: RunState
+    let directory: String
+    let logger = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
+    private let seed: UInt64
+    private let isTraced: Bool
+    private var random: SeededRandom
+    var machines: [Int: Machine] = [:]
+    private(set) var situations: [Situation: Int] = [:]
+    /// The number of times that a fault has destroyed durable data.
+    var losses = 0
+    /// The databases that are never deleted.
+    let lastingDatabases = ["list.db", "bank.db", "set.db", ReadClient.database, SimulatedRun.marks]
+    /// The inodes of the database files that a fault has damaged.
+    var spoiledFiles: Set<UInt64> = []
+    /// The databases of which the last damage has left a good file.
+    var guardedDatabases: [String] = []
+    /// Whether processes start with the newest version.
+    var isUpgraded = false
+
+    init(seed: UInt64, duration: Duration?, directory: String, isTraced: Bool) throws {
+        (self.seed, self.directory, self.isTraced) = (seed, directory, isTraced)
+        (self.plan, self.random) = (SimulationPlan(seed: seed, duration: duration), SeededRandom(seed: ~seed))
+        self.run = RunState(pace: self.plan.pace)
+        for number in Self.numbers {
+            let disk = try SimulatedDisk(path: "\(directory)/node\(number)")
+            self.machines[number] = Machine(disk: disk, isWanted: SimulationPlan.founders.contains(number))
+        }
+    }
+
+    static let numbers = Array(SimulationPlan.founders.lowerBound...SimulationPlan.guests.upperBound)
+
+    static func address(_ number: Int) -> DqliteAddress { .hostname("127.0.0.\(number)", port: 9001) }
+
+    private static let founders = SimulationPlan.founders.map { address($0).description }.joined(separator: ",")
+
+    nonisolated func configuration(_ database: String) -> DqliteClientConfiguration {
+        DqliteClientConfiguration(seeds: Self.numbers.map(Self.address), database: database)
+    }
+
+    nonisolated var administration: DqliteCluster {
+        DqliteCluster(members: Self.numbers.map(Self.address), logger: self.logger)
+    }
+
+    /// The machines whose nodes should run.
+    var wanted: [Int] { Self.numbers.filter { self.machines[$0]!.isWanted } }
+
+    nonisolated func trace(_ text: @autoclosure () -> String) {
+        if self.isTraced { printLine("\(self.run.clock.now.text) \(text().replacing(self.directory, with: ""))") }
+    }
+
+    nonisolated func report(_ kind: Violation.Kind, _ message: String) {
+        self.trace("violation: \(message)")
+        self.run.report(Violation(kind, "at \(self.run.clock.now.text), \(message)"))
+    }
+
+    func count(_ situation: Situation, _ count: Int = 1) { self.situations[situation, default: 0] += count }
+
+    // MARK: Processes
+
+    /// Keeps the nodes running, until the task is canceled or a violation is found.
+    func supervise() async throws {
+        while !Task.isCancelled, self.run.violations.isEmpty {
+            for number in Self.numbers {
+                self.readLog(of: number)
+                self.collect(number)
+                let machine = self.machines[number]!
+                // A node that fails at each start must not take all the time of the run.
+                guard machine.isWanted, machine.holds == 0, machine.process == nil,
+                    !machine.mayFail || self.random.once(in: 20)
+                else { continue }
+                try self.start(number)
+            }
+            self.checkGoodCopies()
+            await pause(.milliseconds(100))
+        }
+    }
+
+    /// Forgets a process that has ended, and reports it unless a fault explains that.
+    private func collect(_ number: Int) {
+        guard let machine = self.machines[number], let status = machine.process?.status else { return }
+        self.machines[number]!.process = nil
+        self.readLog(of: number)
+        self.trace("node \(number) ends with \(exitDescription(status))")
+        guard status == 0 ? !machine.isStopping : status & 0x7f != 0 || !machine.mayFail else { return }
+        let lines = ((try? String(contentsOfFile: machine.log, encoding: .utf8)) ?? "").split(separator: "\n")
+        self.report(.node, "node \(number) ended with \(exitDescription(status)) after: \(lines.last ?? "")")
+    }
+
+    /// Starts `dqlite node`, or a program with a node and clients.
+    private func start(_ number: Int) throws {
+        var machine = self.machines[number]!
+        let (file, disk) = (machine.disk.path + ".settings", machine.disk.path)
+        let role = number == SimulationPlan.guests.lowerBound ? "standby" : "voter"
+        let own =
+            ["ID=\(number)", "ADDRESS=\(Self.address(number))", "DATA=\(disk)/data"]
+            + ["BACKUP_DIR=\(self.directory)/backups\(number)", "BACKUP_INTERVAL=20s", "BACKUP_COUNT=1"]
+            + (SimulationPlan.founders.contains(number)
+                ? ["MEMBERS=\(Self.founders)"] : ["JOIN=\(Self.founders)", "ROLE=\(role)"])
+        let lines = own.map { "DQLITE_" + $0 } + self.plan.settings
+        try Data(lines.joined(separator: "\n").utf8).write(to: URL(filePath: file))
+        let version = self.isUpgraded ? nil : self.plan.firstVersion
+        machine.starts += 1
+        machine.hasClients = version != nil || self.random.chance(75)
+        (machine.mayFail, machine.isStopping) = (machine.hasFullDisk, false)
+        var command = (Programs.current.dqlite, ["node", "--settings-file", file])
+        if machine.hasClients {
+            machine.journals.append("\(disk).\(machine.starts).")
+            let settings = NodeWithClients.Settings(
+                node: number - 1, start: machine.starts, port: 0, members: Self.numbers, dataDirectory: "",
+                journal: machine.journals.last!, began: self.run.clock.began, seed: self.seed, logLevel: "info",
+                checksReads: true,
+                simulation: .init(file: file, pace: self.plan.pace, logSize: self.plan.logSize, version: version))
+            let json = String(decoding: try JSONEncoder().encode(settings), as: UTF8.self)
+            command = (Programs.current.torture, ["node-with-clients", json])
+        }
+        self.trace("node \(number) starts \(machine.hasClients ? "with" : "without") clients")
+        SimulatedSystem.use(number, disk: disk)
+        machine.process = try ChildProcess(command.0, command.1, output: machine.log)
+        self.machines[number] = machine
+    }
+
+    /// Kills the process of a machine, if it has one.
+    func kill(_ number: Int) {
+        self.collect(number)
+        guard let process = self.machines[number]!.process.take() else { return }
+        process.signal(SIGKILL)
+        _ = process.status
+    }
+
+    func losePower(_ number: Int) throws {
+        self.collect(number)
+        SimulatedSystem.turnOff(number)
+        _ = self.machines[number]!.process.take()?.status
+        self.count(.lostUnsyncedData, try self.machines[number]!.disk.losePower(&self.random))
+    }
+
+    /// Asks the process of a machine to stop, and waits until it has.
+    func stop(_ number: Int) async {
+        guard let process = self.machines[number]!.process else { return }
+        self.machines[number]!.isStopping = true
+        process.signal(SIGTERM)
+        let end = self.run.clock.now + .seconds(180)
+        while self.machines[number]!.process === process, !Task.isCancelled {
+            guard self.run.clock.now < end else { return self.report(.node, "node \(number) does not stop") }
+            await pause(.milliseconds(50))
+            // A program that is just starting has no handler for the signal yet.
+            if process.status == SIGTERM, self.machines[number]!.process === process {
+                self.machines[number]!.process = nil
+            }
+            self.collect(number)
+        }
+    }
+
+    /// Keeps the nodes of some machines from starting while a closure runs.
+    func holding(_ numbers: [Int], _ body: () async throws -> Void) async rethrows {
+        for number in numbers { self.machines[number]!.holds += 1 }
+        defer { for number in numbers { self.machines[number]!.holds -= 1 } }
+        try await body()
+    }
+
+    /// Runs `dqlite verify`, and returns its output unless all copies are intact and equal.
+    func verify() async throws -> String? {
+        let output = self.directory + "/verify.log"
+        try? FileManager.default.removeItem(atPath: output)
+        SimulatedSystem.use(Self.workstation, disk: "")
+        let process = try ChildProcess(Programs.current.dqlite, ["verify", "--members", Self.founders], output: output)
+        let end = self.run.clock.now + .seconds(30)
+        while process.status == nil, self.run.clock.now < end, !Task.isCancelled { await pause(.milliseconds(50)) }
+        process.signal(SIGKILL)
+        return process.status == 0 ? nil : try String(contentsOfFile: output, encoding: .utf8)
+    }
+
+    // MARK: Logs
+
+    func readLog(of number: Int) {
+        let machine = self.machines[number]!
+        let size = (try? FileManager.default.attributesOfItem(atPath: machine.log)[.size] as? Int) ?? 0
+        guard size > machine.bytesReadFromLog, let all = FileManager.default.contents(atPath: machine.log),
+            let end = all.lastIndex(of: UInt8(ascii: "\n")), end >= machine.bytesReadFromLog
+        else { return }
+        self.machines[number]!.bytesReadFromLog = end + 1
+        let text = String(decoding: all[machine.bytesReadFromLog..<end], as: UTF8.self)
+        // The line with `READY` has the ID of the process, which is not simulated.
+        for line in text.split(separator: "\n") where !line.hasPrefix("READY") {
+            self.trace("node \(number): \(line.split(separator: " ", maxSplits: 1).last ?? "")")
+            for situation in Situation.allCases where situation.message.map({ strstr(String(line), $0) }) ?? nil != nil
+            {
+                self.count(situation)
+            }
+        }
+        guard !machine.mayRaiseAlarm, let alarm = DamageAlarms.lines(in: text).first else { return }
+        self.report(.alarm, "node \(number) was not damaged, but: \(alarm)")
+    }
+}

@@ -1,0 +1,222 @@
+import DqliteClient
+import Foundation
+import NodeProcess
+import TestSupport
+import TortureChecks
+
+/// The course of one seed: a cluster forms, suffers faults while clients use it, and must then recover.
+struct SimulatedRun: Sendable {
+    /// The database with which the run checks that writes are durable.
+    static let marks = "marks.db"
+    /// How long the cluster may take to recover once no fault remains.
+    private static let patience = Duration.seconds(180)
+
+    let cluster: SimulatedCluster
+    private let seed: UInt64
+    private let workloads: [any Workload]
+    private let files: ReadFiles
+    var run: RunState { self.cluster.run }
+
+    init(seed: UInt64, duration: Duration?, directory: String, isTraced: Bool) throws {
+        self.seed = seed
+        self.cluster = try SimulatedCluster(seed: seed, duration: duration, directory: directory, isTraced: isTraced)
+        self.workloads = try self.cluster.run.workloads()
+        self.files = ReadFiles(journal: directory + "/remote.")
+    }
+
+    /// Returns at the end of the run, or at its first violation.
+    func perform() async throws {
+        self.cluster.trace("\(self.cluster.plan)")
+        await self.cluster.restoreNetwork()
+        await self.cluster.restoreDisks()
+        let client = DqliteClient(configuration: self.cluster.configuration(Self.marks), logger: self.cluster.logger)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { await client.run() }
+            group.addTask { try await self.cluster.supervise() }
+            group.addTask { try await self.proceed(client) }
+            try await group.next()
+            // Nothing needs an orderly end, and a broken cluster might not allow one.
+            await self.finish()
+        }
+    }
+
+    private func finish() async -> Never {
+        let situations = await self.cluster.situations
+        for number in SimulatedCluster.numbers { await self.cluster.kill(number) }
+        let counts = Dictionary(uniqueKeysWithValues: situations.map { ($0.rawValue, $1) })
+        SeedResult(
+            violation: self.run.violations.first?.description.replacing(self.cluster.directory, with: ""),
+            situations: counts, time: self.run.clock.now, digest: SimulatedSystem.digest
+        ).save(in: self.cluster.directory)
+        exit(0)
+    }
+
+    private func proceed(_ client: DqliteClient) async throws {
+        let schemas =
+            self.workloads.map { ($0.database, $0.schema) }
+            + [(ReadClient.database, ReadClient.schema), (Self.marks, "CREATE TABLE IF NOT EXISTS mark (text)")]
+        for (name, schema) in schemas {
+            await self.require("no cluster forms") { try await client.database(named: name).transact([schema]) }
+        }
+        try await withThrowingTaskGroup(of: Void.self) { readers in
+            defer { readers.cancelAll() }
+            let reader = try ReadClient(
+                await client.database(named: ReadClient.database), copy: SimulatedCluster.numbers.count,
+                nodes: SimulatedCluster.numbers.count, files: self.files, run: self.run)
+            readers.addTask { await reader.run(seed: self.seed) }
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for (number, workload) in self.workloads.enumerated() {
+                    let own = WorkloadClient(
+                        number: number + 1, client: try await client.database(named: workload.database))
+                    group.addTask { await own.run(workload, seed: self.seed, run: self.run) }
+                }
+                for number in 1...3 { group.addTask { try await self.runTenant(number, client) } }
+                group.addTask { while !self.run.isOver { try await self.checkDurability(client) } }
+                try await self.injectFaults(client)
+                try Data().write(to: URL(filePath: self.files.endOfWrites))
+                self.run.isOver = true
+                try await group.waitForAll()
+            }
+            try await self.checkReads(client)
+        }
+        try await self.checkHistories(client)
+        await self.checkBackups()
+        var random = SeededRandom(seed: self.seed &* 37)
+        guard self.cluster.plan.hasOrdeals else { return }
+        if random.once(in: 4) {
+            try await self.surviveFullDisks(client, &random)
+            await self.requireRecovery()
+        }
+        if random.once(in: 6) { try await self.surviveLossOfOthers(client, &random) }
+    }
+
+    /// Repeats a closure until it succeeds, and reports a violation if that takes too long.
+    func require(
+        _ problem: String, within limit: Duration = Self.patience, _ body: () async throws -> Void
+    ) async {
+        let end = self.run.clock.now + limit
+        while true {
+            do {
+                return try await body()
+            } catch {
+                if self.run.clock.now > end { self.cluster.report(.node, "\(problem): \(error)") }
+                await pause(self.run.clock.now > end ? .seconds(3600) : .seconds(1))
+            }
+        }
+    }
+
+    private func requireRecovery() async {
+        await self.require("the cluster has not recovered") {
+            if let flaw = try await self.cluster.flaw() { throw TortureNode.Failure(description: flaw) }
+        }
+    }
+
+    private func injectFaults(_ client: DqliteClient) async throws {
+        var random = SeededRandom(seed: self.seed &* 31)
+        let (plan, end) = (self.cluster.plan, self.run.clock.now + self.cluster.plan.duration)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for lane in plan.lanes {
+                group.addTask { [seed = random.next()] in try await self.cluster.inject(lane, seed: seed, until: end) }
+            }
+            if plan.firstVersion != nil, random.once(in: 2) {
+                await pause(random.duration(upTo: plan.duration))
+                await self.cluster.upgrade()
+            }
+            await pause(end - self.run.clock.now)
+            try await group.waitForAll()
+        }
+        self.cluster.trace("all faults have ended")
+        await self.requireRecovery()
+        guard plan.hasOrdeals, random.once(in: 2) else { return }
+        try await self.surviveLastingFault(client, &random)
+        await self.requireRecovery()
+    }
+
+    private func runTenant(_ number: Int, _ client: DqliteClient) async throws {
+        let name = "tenant-\(number).db"
+        var tenant = SimulatedTenant(
+            name, try await client.database(named: name), in: self.cluster, seed: self.seed &* 7 &+ UInt64(number))
+        try await tenant.run()
+        await self.require("\(name) cannot be read") { if await !tenant.read() { throw CancellationError() } }
+    }
+
+    // MARK: Checks
+
+    /// Checks that a write is durable on two disks when it is acknowledged (rules 20 and 46).
+    private func checkDurability(_ client: DqliteClient) async throws {
+        try await Task.sleep(for: .milliseconds(700))
+        let (mark, losses) = ("<mark \(self.run.nextNumber())>", await self.cluster.losses)
+        guard (try? await client.execute("INSERT INTO mark VALUES (\(mark))")) != nil else { return }
+        await self.cluster.checkTwoDisks(have: mark, inDatabase: Self.marks, unlessLossesExceed: losses)
+    }
+
+    /// Waits until the remote observer and those of some nodes have seen all writes so far (rule 53).
+    func requireObservers(on nodes: [Int], _ client: DqliteClient) async throws {
+        var version = 0
+        let client = try await client.database(named: ReadClient.database)
+        await self.require("no read succeeds") { version = try await client.value(ReadClient.version, as: Int.self) }
+        await self.require("an observer misses a write", within: .seconds(60)) {
+            let machines = await self.cluster.machines.filter { nodes.contains($0) && $1.hasClients }.values
+            for files in [self.files] + machines.map({ ReadFiles(journal: $0.journals.last!) }) {
+                let reached = Journal.lastEntry(ReadEvent.self, path: files.results)?.version ?? -1
+                guard reached < version else { continue }
+                throw TortureNode.Failure(description: "\(files.results) has \(reached) instead of \(version)")
+            }
+        }
+    }
+
+    private func checkReads(_ client: DqliteClient) async throws {
+        // The clients in the nodes' processes must end their last calls.
+        await pause(.seconds(10))
+        try await self.requireObservers(on: await self.cluster.wanted, client)
+        let processes = try await ([self.files] + self.journals.map { ReadFiles(journal: $0) }).map { files in
+            let paths = [files.calls, files.results].filter { FileManager.default.fileExists(atPath: $0) }
+            return ReadChecker.Process(
+                copy: files.journal, events: try paths.flatMap { try Journal.entries(ReadEvent.self, path: $0) })
+        }
+        let checker = ReadChecker(copies: [self.files.journal], processes: processes, final: (0, .zero))
+        for violation in checker.check() { self.run.report(violation) }
+    }
+
+    private var journals: [String] {
+        get async { await self.cluster.machines.sorted { $0.key < $1.key }.flatMap(\.value.journals) }
+    }
+
+    private func checkHistories(_ client: DqliteClient) async throws {
+        for workload in self.workloads {
+            // A process can be killed before it has created its journals.
+            for journal in await self.journals where FileManager.default.fileExists(atPath: journal + workload.database)
+            {
+                _ = try workload.load(journal)
+            }
+            await workload.finish(
+                WorkloadClient(number: 0, client: try await client.database(named: workload.database)))
+            for violation in workload.check() { self.run.report(violation) }
+        }
+        await self.requireRecovery()
+    }
+
+    /// Checks the scheduled backups with plain SQLite.
+    private func checkBackups() async {
+        let paths = (try? FileManager.default.subpathsOfDirectory(atPath: self.cluster.directory)) ?? []
+        for path in paths.sorted() where path.hasPrefix("backups") && path.hasSuffix(".db") && !path.contains("/.") {
+            let file = self.cluster.directory + "/" + path
+            let rows = try? runSQLite("PRAGMA integrity_check", in: file)
+            let isRight = (try? runSQLite(SimulatedTenant.check, in: file))?.first?.hasPrefix("-") != true
+            if rows != ["ok"] || !isRight { self.cluster.report(.divergence, "the backup \(path) is damaged") }
+            await self.cluster.count(.checkedBackup)
+        }
+    }
+}
+
+extension SimulatedCluster {
+    fileprivate func checkTwoDisks(have mark: String, inDatabase name: String, unlessLossesExceed losses: Int) {
+        guard self.losses == losses else { return }
+        self.count(.checkedDisks)
+        var holders: [Int] = []
+        for number in Self.numbers where holders.count < 2 {
+            if self.machines[number]!.disk.hasDurably(mark, inDatabase: name) { holders.append(number) }
+        }
+        if holders.count < 2 { self.report(.lost, "an acknowledged write is durable only on the nodes \(holders)") }
+    }
+}

@@ -1,0 +1,54 @@
+import Foundation
+
+/// The controls of the library in `Tests/SimulatedSystem`, which must be preloaded.
+enum SimulatedSystem {
+    private static func function<Function>(_ name: String) -> Function {
+        guard let address = dlsym(dlopen(nil, RTLD_NOW), name) else {
+            fatalError("the simulated system is not loaded; use scripts/simulate-programs")
+        }
+        return unsafeBitCast(address, to: Function.self)
+    }
+
+    /// Foundation takes a hundred times as long for this, and Swift does not import `memmem`.
+    static func finds(_ text: String, in data: Data) -> Bool {
+        let search: @convention(c) (UnsafeRawPointer?, Int, UnsafePointer<CChar>, Int) -> UnsafeRawPointer? =
+            Self.function("memmem")
+        return data.withUnsafeBytes { search($0.baseAddress, $0.count, text, text.utf8.count) != nil }
+    }
+
+    private static func nanoseconds(_ duration: Duration) -> Int64 { Int64(duration / .nanoseconds(1)) }
+
+    /// A number that depends on every switch between threads so far.
+    static var digest: UInt64 { (Self.function("simulated_digest") as @convention(c) () -> UInt64)() }
+
+    /// Chooses the machine for the next process that this thread starts.
+    static func use(_ machine: Int, disk: String) {
+        (Self.function("simulated_use_machine") as @convention(c) (CInt, UnsafePointer<CChar>) -> Void)(
+            CInt(machine), disk)
+    }
+
+    /// Kills the process of a machine, without closing its connections.
+    static func turnOff(_ machine: Int) {
+        (Self.function("simulated_turn_off") as @convention(c) (CInt) -> Void)(CInt(machine))
+    }
+
+    static func setLink(from: Int, to: Int, isCut: Bool, delay: Duration) {
+        let call: @convention(c) (CInt, CInt, Bool, Int64) -> Void = Self.function("simulated_set_link")
+        call(CInt(from), CInt(to), isCut, Self.nanoseconds(delay))
+    }
+
+    static func resetConnections(_ one: Int, _ other: Int) {
+        (Self.function("simulated_reset_connections") as @convention(c) (CInt, CInt) -> Void)(CInt(one), CInt(other))
+    }
+
+    /// Leaves so many bytes free on a disk, or any number if `space` is `nil`.
+    static func limitDisk(of machine: Int, toFree space: Int?) {
+        (Self.function("simulated_limit_disk") as @convention(c) (CInt, Int64) -> Void)(
+            CInt(machine), Int64(space ?? -1))
+    }
+
+    static func slowDisk(of machine: Int, syncTime: Duration, hangingFor hang: Duration = .zero) {
+        let call: @convention(c) (CInt, Int64, Int64) -> Void = Self.function("simulated_slow_disk")
+        call(CInt(machine), Self.nanoseconds(syncTime), Self.nanoseconds(hang))
+    }
+}
