@@ -21,6 +21,10 @@
         package static let keepsPagesBeyondSize = EngineDefects(rawValue: 32)
         /// Leaves databases out of a snapshot that were deleted after its start.
         package static let omitsDeletedDatabases = EngineDefects(rawValue: 64)
+        /// Lets live queries keep waiting for changes of a damaged database.
+        package static let hidesDamageFromObservers = EngineDefects(rawValue: 128)
+        /// Compares each batch alone with the free space.
+        package static let reservesNoSpace = EngineDefects(rawValue: 256)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

@@ -65,6 +65,12 @@ extension Raft {
         for peer in peers where self.configuration.isVoter(peer.id) {
             guard let round = peer.damagedInRound else { continue }
             let changed = self.configuration.withoutVote(of: peer.id, in: peer.directory)
+            #if PlantedDefects
+                if self.defects.contains(.removesAnyVote), self.areReachable(changed.voters, since: round) {
+                    self.appendConfiguration(changed)
+                    return
+                }
+            #endif
             // The member gives up its log next, so only a minority may be in repair. Two seats have no such minority.
             guard changed.seats <= 2 || Quorum.isMajority(changed.voters.count, of: changed.seats) else { return }
             // The member still helps to commit entries, so wait until the others can do this as quickly without it.

@@ -23,5 +23,9 @@
         package static let leaseAfterTimeoutNow = RaftDefects(rawValue: 64)
         /// Sends only heartbeats to a member that needs a snapshot, until the member acknowledges the snapshot.
         package static let trustsSnapshots = RaftDefects(rawValue: 128)
+        /// Removes the vote of a damaged member, however few voters remain.
+        package static let removesAnyVote = RaftDefects(rawValue: 256)
+        /// Takes and keeps the leadership although the node cannot apply entries.
+        package static let leadsWithoutApplying = RaftDefects(rawValue: 512)
     }
 #endif

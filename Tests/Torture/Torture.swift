@@ -95,7 +95,7 @@ struct Torture: AsyncParsableCommand {
     func run() async throws {
         let (command, isUpgrade) = (self.command, self.upgradeFrom != nil)
         printLine(command)
-        if self.plantDefect { setenv("DQLITE_PLANTED_DEFECT", "skips-verification", 1) }
+        if self.plantDefect { setenv("DQLITE_PLANTED_DEFECT", "skipsVerification", 1) }
         let directory = FileManager.default.temporaryDirectory.appending(path: "torture-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         if self.tls { try await Certificates.create(in: directory) }

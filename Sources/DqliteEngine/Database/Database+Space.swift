@@ -19,6 +19,12 @@ extension Database {
         let (configuration, pages) = (self.parts.configuration, batch.commitSize)
         // A deletion leaves a single page.
         guard pages > 1 else { return self.recordSize(pages) }
+        #if PlantedDefects
+            if configuration.defects.contains(.reservesNoSpace) {
+                let size = 2 * batch.pageCount * Int(RP_PAGE_SIZE)
+                guard size > self.parts.space.available ?? .max else { return }
+            }
+        #endif
         // More pages would halt the lane, and the database could not even be deleted.
         if self.state.withLock({ $0.checkpoint.isFailing }),
             self.pager.statistics.memory >= configuration.hardMemoryLimit
@@ -59,6 +65,9 @@ extension Database {
     func recordSize(_ pages: Int) { self.claim.withLock { self.record(pages, in: &$0) } }
 
     private func record(_ pages: Int, in claim: inout SpaceClaim) {
+        #if PlantedDefects
+            if self.parts.configuration.defects.contains(.reservesNoSpace) { return }
+        #endif
         guard exchange(&claim.pages, with: pages) != pages else { return }
         // The file of a deleted database disappears, so it would lack its page forever.
         self.parts.space.record(file: self.path, size: pages > 1 ? pages * Int(RP_PAGE_SIZE) : 0)

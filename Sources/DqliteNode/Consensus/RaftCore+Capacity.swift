@@ -93,6 +93,9 @@ extension RaftCore {
     }
 
     private mutating func watchEngine() {
+        #if PlantedDefects
+            if self.raft.defects.contains(.leadsWithoutApplying) { return }
+        #endif
         let hadProblem = self.shortages.apply.problem != nil
         // The engine is closed while a snapshot is being installed.
         let isDue = self.raft.appliedIndex < self.raft.commitIndex && !self.storage.isSuspended

@@ -88,6 +88,9 @@ final class RaftDriver: Replicator {
         log.limitAllocations { [weak engines] in engines?.engine?.space.allowsLog($0) ?? true }
         self.core = Mutex(RaftCore(raft: raft, settings: settings, now: now))
         self.published = Mutex(ClusterView())
+        #if PlantedDefects
+            self.core.withLock { $0.raft.defects = PlantedDefect.current?.ofRaft ?? [] }
+        #endif
     }
 
     func start(_ engine: Engine) throws(DqliteNodeError) {

@@ -91,6 +91,9 @@ final class Member: Sendable {
             if cluster == nil, directory.isRepairing {
                 (greeted.isRepairing, greeted.formerCluster) = (true, directory.formerCluster)
             }
+            #if PlantedDefects
+                if PlantedDefect.current == .formsDuringRepair { greeted = node }
+            #endif
             let greeter = Greeter(greeted, cluster: cluster, logger: logger, failed: failed) { [weak directory] in
                 // Connections that are closing must not keep the directory locked.
                 try directory?.setCluster($0)
@@ -153,9 +156,7 @@ final class Member: Sendable {
         configuration.shortageOnOthers = { [weak self] in self?.shortageOnOthers(of: $0) }
         configuration.progressed = LargeWriteLog(logger: self.logger).progressed
         #if PlantedDefects
-            if getenv("DQLITE_PLANTED_DEFECT").map({ String(cString: $0) }) == "skips-verification" {
-                configuration.defects = .skipsVerification
-            }
+            configuration.defects = PlantedDefect.current?.ofEngine ?? []
         #endif
         let engine = try Engine(
             configuration: configuration, replicator: self.driver,

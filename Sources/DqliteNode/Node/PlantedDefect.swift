@@ -1,0 +1,45 @@
+#if PlantedDefects
+    import DqliteEngine
+    import DqliteRaft
+
+    #if canImport(Glibc)
+        import Glibc
+    #elseif canImport(Musl)
+        import Musl
+    #else
+        import Darwin
+    #endif
+
+    /// A defect that tests plant in a whole process, with the variable `DQLITE_PLANTED_DEFECT`.
+    enum PlantedDefect: String {
+        case skipsVerification, keepsPagesBeyondSize, omitsDeletedDatabases, hidesDamageFromObservers, reservesNoSpace
+        case acknowledgesBeforeDurable, removesAnyVote, leadsWithoutApplying
+        /// A node in repair forgets to which cluster its old files belong (rule 45).
+        case formsDuringRepair
+
+        static let current = getenv("DQLITE_PLANTED_DEFECT").map { name in
+            guard let defect = Self(rawValue: String(cString: name)) else { fatalError("the defect does not exist") }
+            return defect
+        }
+
+        var ofEngine: EngineDefects {
+            switch self {
+            case .skipsVerification: .skipsVerification
+            case .keepsPagesBeyondSize: .keepsPagesBeyondSize
+            case .omitsDeletedDatabases: .omitsDeletedDatabases
+            case .hidesDamageFromObservers: .hidesDamageFromObservers
+            case .reservesNoSpace: .reservesNoSpace
+            default: []
+            }
+        }
+
+        var ofRaft: RaftDefects {
+            switch self {
+            case .acknowledgesBeforeDurable: .acknowledgesBeforeDurable
+            case .removesAnyVote: .removesAnyVote
+            case .leadsWithoutApplying: .leadsWithoutApplying
+            default: []
+            }
+        }
+    }
+#endif
