@@ -63,14 +63,34 @@ EXPORT int flock(int number, int operation) {
     return 0;
 }
 
+// MARK: Names
+
+// Names change at the most delicate moments of a node.
+static void reach_name(const char *path) {
+    if (!on_disk(path)) return;
+    struct machine *machine = own_machine();
+    if (machine->names_until_pause > 0 && --machine->names_until_pause == 0) machine->is_paused = true;
+    preempt(machine->is_paused ? 1 : 2);
+}
+
+// Pauses the process of a machine just before or after it changes a name, at the given number of such moments from now.
+// Returns the number of moments that were left.
+EXPORT int simulated_pause_at_name(int machine, int count) {
+    int rest = world->machines[machine].names_until_pause;
+    world->machines[machine].names_until_pause = count;
+    return rest;
+}
+
 EXPORT int rename(const char *from, const char *to) {
-    if (on_disk(to)) preempt(2);
+    reach_name(to);
     check_lock(to);
-    return REAL(rename)(from, to);
+    int result = REAL(rename)(from, to);
+    reach_name(to);
+    return result;
 }
 
 EXPORT int unlink(const char *path) {
-    if (on_disk(path)) preempt(2);
+    reach_name(path);
     int result = REAL(unlink)(path);
     if (result == 0) check_lock(path);
     return result;

@@ -47,6 +47,8 @@ struct machine {
     int64_t capacity;
     // The longest time that a sync takes, and the time before which none ends.
     instant sync_time, hangs_until;
+    // The number of renamed and removed files until the process pauses, or 0.
+    int names_until_pause;
 };
 
 struct thread {
@@ -54,7 +56,7 @@ struct thread {
     int machine;
     // A futex, which is 1 if the thread may run.
     uint32_t has_turn;
-    // What the thread waits for, or NULL if something has woken it.
+    // The key for which the thread waits, or NULL if something has woken it.
     const void *key;
     // Whether it waits in epoll.
     bool polls;
@@ -109,7 +111,7 @@ struct world {
     char windows[SOCKETS][WINDOW];
 };
 
-// What a file descriptor of this process stands for.
+// The meaning of a file descriptor in this process.
 struct descriptor {
     enum { UNKNOWN, OTHER, DISK_FILE, SOCKET, TIMER } kind;
     struct socket *socket;

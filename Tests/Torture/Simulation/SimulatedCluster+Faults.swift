@@ -15,6 +15,7 @@ extension SimulatedCluster {
             let some = await self.someMachines(&random)
             switch lane {
             case .processes: try await self.disturbProcesses(some, &random)
+            case .ambushes: try await self.ambush(some[0], &random)
             case .network: await self.disturbNetwork(some, &random)
             case .disks: await self.disturbDisks(some, &random)
             case .data: try await self.riskData(&random, until: end)
@@ -29,7 +30,7 @@ extension SimulatedCluster {
     private func someMachines(_ random: inout SeededRandom) async -> [Int] {
         let (choice, all) = (random.below(10), self.wanted.shuffled(using: &random))
         if choice < 3, let leader = try? await self.administration.status().leader { return [Int(leader)] }
-        return Array(all.prefix(choice < 8 ? 1 : choice < 9 ? 2 : all.count))
+        return Array(all.prefix(choice < 7 ? 1 : choice < 8 ? 2 : all.count))
     }
 
     private func disturbProcesses(_ numbers: [Int], _ random: inout SeededRandom) async throws {
@@ -48,6 +49,20 @@ extension SimulatedCluster {
             await pause(duration)
             for number in numbers { self.machines[number]!.process?.signal(SIGCONT) }
         }
+    }
+
+    /// Ends a process while it renames or removes files, as in a snapshot or a repair.
+    private func ambush(_ number: Int, _ random: inout SeededRandom) async throws {
+        var rest = 1 + random.below(random.pick([4, 30]))
+        for _ in 0..<200 where rest > 0 {
+            SimulatedSystem.pause(number, atName: rest)
+            await pause(.milliseconds(50))
+            rest = SimulatedSystem.pause(number, atName: 0)
+        }
+        guard rest == 0 else { return }
+        self.trace("node \(number) ends while it changes the name of a file")
+        self.count(.ambush)
+        if random.once(in: 2) { self.kill(number) } else { try self.losePower(number) }
     }
 
     private func disturbNetwork(_ numbers: [Int], _ random: inout SeededRandom) async {

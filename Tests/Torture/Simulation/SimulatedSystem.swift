@@ -41,6 +41,15 @@ enum SimulatedSystem {
         (Self.function("simulated_reset_connections") as @convention(c) (CInt, CInt) -> Void)(CInt(one), CInt(other))
     }
 
+    /// Pauses a process at the given change of a file's name from now, or never if `count` is 0.
+    ///
+    /// - Returns: The number of changes that were left.
+    @discardableResult
+    static func pause(_ machine: Int, atName count: Int) -> Int {
+        let call: @convention(c) (CInt, CInt) -> CInt = Self.function("simulated_pause_at_name")
+        return Int(call(CInt(machine), CInt(count)))
+    }
+
     /// Leaves so many bytes free on a disk, or any number if `space` is `nil`.
     static func limitDisk(of machine: Int, toFree space: Int?) {
         (Self.function("simulated_limit_disk") as @convention(c) (CInt, Int64) -> Void)(

@@ -1,9 +1,9 @@
 import TestSupport
 
-/// What a seed decides before its run begins.
+/// The choices that a seed makes before its run begins.
 struct SimulationPlan: Sendable {
     /// The kinds of faults. Each kind happens independently of the others.
-    enum Lane: String, CaseIterable { case processes, network, disks, data, transfers }
+    enum Lane: String, CaseIterable { case processes, ambushes, network, disks, data, transfers }
 
     /// The machines of the first voters.
     static let founders = 1...3
@@ -34,7 +34,7 @@ struct SimulationPlan: Sendable {
         let usual = Duration.seconds(random.pick([30, 60, 90]))
         (self.duration, self.hasOrdeals) = (duration ?? usual, duration == nil)
         self.lanes = Lane.allCases.filter { _ in random.chance(60) }
-        self.calm = .seconds(random.pick([4, 10, 25]))
+        self.calm = .seconds(random.pick([2, 8, 25]))
         self.pace = random.pick([60, 150, 400])
         self.firstVersion = random.pick([nil, nil, nil, 3, 2])
         self.tenantSize = random.pick([100_000, 1_000_000, 6_000_000])

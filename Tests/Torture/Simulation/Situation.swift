@@ -1,18 +1,20 @@
 /// A rare situation that simulated runs count. A long series fails if it never reaches one of them.
 enum Situation: String, CaseIterable, Sendable {
     // The run itself counts these.
-    case lostUnsyncedData, powerFailureOfAll, checkedDisks, importedTenant, deletedTenant, vacuumedTenant, checkedBackup
+    case ambush, lostUnsyncedData, powerFailureOfAll, checkedDisks, importedTenant, deletedTenant, vacuumedTenant,
+        checkedBackup
     case damageOnSeveralNodes, lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
     case droppedFromLog, fullLog, failedCheckpoint, postponedEntry, stalledLeader, timedOutCommit
-    case silentClient, replacedData, returnedVote
+    case replacedData, returnedVote
 
     /// A part of the message with which a node reports the situation.
     var message: String? {
         switch self {
-        case .lostUnsyncedData, .powerFailureOfAll, .checkedDisks, .importedTenant, .deletedTenant, .vacuumedTenant,
+        case .ambush, .lostUnsyncedData, .powerFailureOfAll, .checkedDisks, .importedTenant, .deletedTenant,
+            .vacuumedTenant,
             .checkedBackup, .damageOnSeveralNodes, .lastingFault, .fullDisksOfAll, .lossOfOtherDisks, .unknownOutcome:
             nil
         case .tornLog: "Removed an incomplete write"
@@ -29,7 +31,6 @@ enum Situation: String, CaseIterable, Sendable {
         case .postponedEntry: "cannot apply a committed entry"
         case .stalledLeader: "the disk of this node makes no progress"
         case .timedOutCommit: "not committed in time"
-        case .silentClient: "a client that has stopped responding"
         case .replacedData: "Moved this node's data aside"
         case .returnedVote: "has caught up and votes again"
         }
