@@ -182,7 +182,8 @@ final class Observer<Value> {
             self.client.note(error, leader)
         }
         if await attempts.pause() { return }
-        guard error.reaction(of: .liveQuery) == .findLeader || error.code == .noLeader else { throw error }
+        let isLate = error.code == .noLeader || error.code == .deadlineExceeded
+        guard isLate || error.reaction(of: .liveQuery) == .findLeader else { throw error }
         throw DqliteError(
             .noLeader, message: "the live query is cut off: no node could confirm in time that its data is current",
             underlyingError: error, file: self.observation.file, line: self.observation.line)

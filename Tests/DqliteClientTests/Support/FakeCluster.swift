@@ -17,6 +17,8 @@ final class FakeCluster: Sendable {
         var silent: Set<Int> = []
         /// Nodes that accept no connections.
         var unreachable: Set<Int> = []
+        /// Whether nodes offer local reads, but never open a second session on a connection.
+        var stallsLiveQueries = false
         /// All SQL requests, each with the node that received it.
         var requests: [(node: Int, sql: String)] = []
         var leaderRequests = 0
@@ -86,6 +88,11 @@ final class FakeCluster: Sendable {
                 Server(serverID: UInt64($0.offset + 1), address: $0.element.description, role: .voter)
             }
             try exchange.respond(.servers(ServersResponse(servers: servers)))
+        case .open where self.state.withLock({ $0.stallsLiveQueries }):
+            guard self.state.withLock({ $0.connections[ObjectIdentifier(exchange.channel)]?.sessions.isEmpty == true })
+            else { return }
+            self.session(of: exchange) { $0 = Connection.Session() }
+            try exchange.respond(.database(DatabaseResponse(features: [.sharedConnections, .localReads])))
         case .open:
             self.session(of: exchange) { $0 = Connection.Session() }
             try exchange.respond(.database(DatabaseResponse()))
