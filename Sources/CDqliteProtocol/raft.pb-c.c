@@ -952,6 +952,51 @@ void   dqlite__snapshot_failed__free_unpacked
   assert(message->base.descriptor == &dqlite__snapshot_failed__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__fetch_database__init
+                     (Dqlite__FetchDatabase         *message)
+{
+  static const Dqlite__FetchDatabase init_value = DQLITE__FETCH_DATABASE__INIT;
+  *message = init_value;
+}
+size_t dqlite__fetch_database__get_packed_size
+                     (const Dqlite__FetchDatabase *message)
+{
+  assert(message->base.descriptor == &dqlite__fetch_database__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__fetch_database__pack
+                     (const Dqlite__FetchDatabase *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__fetch_database__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__fetch_database__pack_to_buffer
+                     (const Dqlite__FetchDatabase *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__fetch_database__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__FetchDatabase *
+       dqlite__fetch_database__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__FetchDatabase *)
+     protobuf_c_message_unpack (&dqlite__fetch_database__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__fetch_database__free_unpacked
+                     (Dqlite__FetchDatabase *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__fetch_database__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__cluster_member__init
                      (Dqlite__ClusterMember         *message)
 {
@@ -2538,6 +2583,44 @@ const ProtobufCMessageDescriptor dqlite__snapshot_failed__descriptor =
   dqlite__snapshot_failed__field_indices_by_name,
   1,  dqlite__snapshot_failed__number_ranges,
   (ProtobufCMessageInit) dqlite__snapshot_failed__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__fetch_database__field_descriptors[1] =
+{
+  {
+    "name",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__FetchDatabase, name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__fetch_database__field_indices_by_name[] = {
+  0,   /* field[0] = name */
+};
+static const ProtobufCIntRange dqlite__fetch_database__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__fetch_database__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.FetchDatabase",
+  "FetchDatabase",
+  "Dqlite__FetchDatabase",
+  "dqlite",
+  sizeof(Dqlite__FetchDatabase),
+  1,
+  dqlite__fetch_database__field_descriptors,
+  dqlite__fetch_database__field_indices_by_name,
+  1,  dqlite__fetch_database__number_ranges,
+  (ProtobufCMessageInit) dqlite__fetch_database__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__cluster_member__field_descriptors[5] =

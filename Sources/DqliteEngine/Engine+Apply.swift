@@ -67,7 +67,11 @@ extension Engine {
             if database.state.withLock({ $0.unapplied != nil }) { return database.retryUnapplied() }
             if let obstacle = try database.apply(frames.pages, frames.part, at: index) { return obstacle }
         } catch {
-            guard self.parts.damaged.skips(index, of: DatabaseKey(name)) else { throw error }
+            let key = DatabaseKey(name)
+            let isSaved = self.state.withLock { index <= $0.progress(of: key)?.done ?? .zero }
+            guard self.parts.damaged.skips(isSaved ? nil : index, of: key, deletes: frames.leavesBlank) else {
+                throw error
+            }
         }
         // Keep the receipts even if the file already had the pages.
         if let receipts = frames.receipts { self.parts.receipts.add(Array(receipts), of: DatabaseKey(name), at: index) }

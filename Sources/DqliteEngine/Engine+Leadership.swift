@@ -11,6 +11,7 @@ extension Engine {
         self.parts.writeSessions.withLock { $0 = WriteSessions(term: term, count: self.configuration.sessionsPerTerm) }
         let databases = self.state.withLock { state in
             state.term = term
+            self.parts.damaged.isLeader.store(true, ordering: .relaxed)
             return state.databasesByName
         }
         for database in databases {
@@ -25,6 +26,7 @@ extension Engine {
         self.parts.writeSessions.withLock { $0 = WriteSessions() }
         let databases = self.state.withLock { state in
             state.term = nil
+            self.parts.damaged.isLeader.store(false, ordering: .relaxed)
             return state.databasesByName
         }
         for database in databases { database.stepDown() }
@@ -76,5 +78,7 @@ extension Engine {
 
 extension Engine.State {
     /// The open databases in a fixed order, so that a seed of the simulator always produces the same run.
-    fileprivate var databasesByName: [Database] { self.databases.sorted { $0.key < $1.key }.map(\.value.database) }
+    fileprivate var databasesByName: [Database] {
+        self.databases.filter { !$0.value.isRestoring }.sorted { $0.key < $1.key }.map(\.value.database)
+    }
 }

@@ -28,6 +28,8 @@ public final class Engine: Sendable {
         var sessions = 0
         /// The value of ``State/uses`` when the database was last used.
         var lastUse: UInt64 = 0
+        /// Whether the database is a ``RestoredDatabase`` that is still catching up. Nothing else may use it.
+        var isRestoring = false
     }
 
     struct State {
@@ -190,7 +192,7 @@ public final class Engine: Sendable {
     }
 
     /// Tells the log which entries it may remove, because no database file needs them anymore.
-    private func releaseEntries() {
+    func releaseEntries() {
         let saved = self.state.withLock { state in
             let saved = self.savedIndex(&state)
             self.forgetDeletedDatabases(through: saved, &state)
@@ -230,12 +232,16 @@ public final class Engine: Sendable {
     func database(named name: String, isNeeded: Bool = false, _ state: inout State) throws(EngineError) -> Database {
         let key = DatabaseKey(name)
         state.uses += 1
-        if let open = state.databases[key] {
+        if let open = state.databases[key], !open.isRestoring {
             state.databases[key]?.lastUse = state.uses
             return open.database
         }
         if self.foldsNames { try Self.checkSpelling(of: key, in: self.directory, open: state.databases.keys) }
         if let error = self.parts.damaged.error(of: key) { throw error }
+        if state.checkpoints[key]?.isLost == true {
+            let problem = "the file \(self.directory)/\(key) is damaged or outdated, and the log cannot restore it"
+            throw self.parts.damaged.record(key, problem)
+        }
         var status = stat()
         let exists = lstat("\(self.directory)/\(name)", &status) == 0
         if exists, status.st_mode & S_IFMT == S_IFLNK {
@@ -249,17 +255,22 @@ public final class Engine: Sendable {
             guard error.code == FailureCode.corrupt, isNeeded || state.checkpoints[key] != nil else { throw error }
             throw self.parts.damaged.record(key, error.message)
         }
-        let box = WeakEngine(self)
-        let database = try Database(
-            name: name, directory: self.directory, exists: exists, checkpoint: state.checkpoints[key],
-            parts: self.parts,
-            checkLimit: { () throws(EngineError) in try box.engine?.checkLimit(for: key) },
-            checkpointed: { box.engine?.checkpointed(key) })
+        let database = try self.openDatabase(key, exists: exists, checkpoint: state.checkpoints[key])
         if let term = state.term { database.lead(in: term) }
         Self.closeIdleDatabases(&state, limit: self.configuration.maximumIdleDatabases)
         state.databases[key] = OpenDatabase(database: database, lastUse: state.uses)
         try database.checkDamage()
         return database
+    }
+
+    /// Opens a file, and reads all of it if its checksums are not cached.
+    func openDatabase(_ key: DatabaseKey, exists: Bool, checkpoint: CheckpointProgress?) throws(EngineError) -> Database
+    {
+        let box = WeakEngine(self)
+        return try Database(
+            name: key.name, directory: self.directory, exists: exists, checkpoint: checkpoint, parts: self.parts,
+            checkLimit: { () throws(EngineError) in try box.engine?.checkLimit(for: key) },
+            checkpointed: { box.engine?.checkpointed(key) })
     }
 
     /// Closes the files of databases that nothing uses if more than `limit` databases are open. Otherwise, they could
@@ -272,7 +283,7 @@ public final class Engine: Sendable {
 
     /// Closes the file of a database if it contains all changes and nothing uses it.
     static func closeIfComplete(_ key: DatabaseKey, _ state: inout State) -> Bool {
-        guard let open = state.databases[key], open.sessions == 0, open.database !== state.applying,
+        guard let open = state.databases[key], open.sessions == 0, open.database !== state.applying, !open.isRestoring,
             let position = open.database.closeIfComplete()
         else { return false }
         state.databases[key] = nil
@@ -430,6 +441,7 @@ public final class Engine: Sendable {
             return (Array(state.sessions.values), wasClosed)
         }
         if wasClosed { return }
+        for key in self.damage.keys { self.endWaitsForRepair(of: key) }
         let remaining = Monitor(sessions.count)
         for session in sessions {
             session.close(because: .engineClosing(reason)) {

@@ -21,6 +21,17 @@ public struct CheckpointProgress: Hashable, Sendable {
         self.digest = digest
     }
 
+    /// Stands for the digest of a database of which the node has no good copy. No file has it, because digests are odd.
+    package static let lostDigest: UInt64 = 4
+
+    /// Returns the record of a database whose file is unusable, and whose entries up to `index` the log may remove.
+    package static func lost(at index: LogIndex) -> CheckpointProgress {
+        CheckpointProgress(intent: index, done: index, needsFile: true, digest: Self.lostDigest)
+    }
+
+    /// Whether only a copy from another node can restore the database, whatever its file contains.
+    package var isLost: Bool { self.digest == Self.lostDigest }
+
     /// Records that a checkpoint is about to write pages of entries up to `index`.
     package mutating func begin(through index: LogIndex, digest: UInt64) {
         if index > self.intent { (self.intent, self.digest) = (index, digest) }

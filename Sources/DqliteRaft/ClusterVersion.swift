@@ -15,8 +15,10 @@ public struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable, 
     package static let parts = ClusterVersion(rawValue: 3)
     /// The first version that records which roles the cluster may change.
     package static let automaticRoles = ClusterVersion(rawValue: 3)
+    /// The first version in which a node replaces a damaged database, and keeps the others.
+    package static let databaseRepairs = ClusterVersion(rawValue: 4)
     /// The newest version that this program supports.
-    public static let newest = ClusterVersion(rawValue: 3)
+    public static let newest = ClusterVersion(rawValue: 4)
 
     public var description: String { "\(self.rawValue)" }
 

@@ -11,6 +11,7 @@ extension Engine {
     public func deleteDatabase(
         _ name: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
     ) {
+        if self.deleteIfUnavailable(name, completion: completion) { return }
         do throws(EngineError) {
             let session = try self.openSession(database: name, encoding: .protobuf, isStateless: true)
             guard session.database.exists else {
@@ -28,19 +29,24 @@ extension Engine {
     ///
     /// - Parameters:
     ///   - path: A file that ``PlainDatabase/prepare(_:orCopyTo:interruption:)`` has returned.
-    ///   - replacing: Whether the database may have tables.
+    ///   - replacing: Whether the database may have tables. If no good copy of it is left, it is deleted first.
     package func importDatabase(
         _ name: String, from path: String, replacing: Bool, interruption: PlainDatabase.Interruption,
         completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
     ) {
-        do throws(EngineError) {
-            let session = try self.openSession(database: name, encoding: .protobuf, isStateless: true)
-            session.replaceDatabase(
-                with: .file(path, replacesContent: replacing, interruption),
-                sink: ReplacementSink { result in session.close { completion(result) } })
-        } catch {
-            self.clock.perform { completion(.failure(error)) }
+        @Sendable func begin(after deletion: Result<Void, EngineError>) {
+            do throws(EngineError) {
+                try deletion.get()
+                let session = try self.openSession(database: name, encoding: .protobuf, isStateless: true)
+                session.replaceDatabase(
+                    with: .file(path, replacesContent: replacing, interruption),
+                    sink: ReplacementSink { result in session.close { completion(result) } })
+            } catch {
+                self.clock.perform { completion(.failure(error)) }
+            }
         }
+        if replacing, self.deleteIfUnavailable(name, completion: begin) { return }
+        begin(after: .success(()))
     }
 
     /// See ``EngineConfiguration/lacksSpace``.
@@ -86,7 +92,7 @@ extension Engine {
             self.clock.perform { completion(.failure(error)) }
             return
         }
-        let job = Reading {
+        let job = DatabaseJob {
             let result: Result<Value, EngineError>
             do throws(EngineError) { result = .success(try body(database)) } catch { result = .failure(error) }
             self.endUse(of: database)
@@ -98,8 +104,8 @@ extension Engine {
         }
     }
 
-    /// Reads a database outside of a session.
-    private final class Reading: Job {
+    /// Work on a database outside of a session.
+    final class DatabaseJob: Job {
         private let body: @Sendable () -> Void
 
         init(_ body: @escaping @Sendable () -> Void) { self.body = body }

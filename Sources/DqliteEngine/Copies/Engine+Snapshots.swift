@@ -15,21 +15,50 @@ extension Engine {
     /// Begins a snapshot of all databases, for a node that needs entries that the log no longer has. Writes and
     /// checkpoints continue.
     ///
-    /// - Parameter keepEntries: Receives the index at which the snapshot begins. It is called before this method
-    ///   returns, and before any later entry can be released, because the receiver of the snapshot needs those entries.
-    ///   It must not block or call the engine.
-    /// - Throws: An error if the engine is closed or has not recovered, or if a database is damaged.
-    public func beginCopy(keepEntries: (LogIndex) -> Void) throws(EngineError) -> EngineCopy {
-        if let problem = self.damage.values.min() { throw EngineError(code: FailureCode.corrupt, message: problem) }
+    /// - Parameters:
+    ///   - dispensable: The databases of which the receiver has no good copy. If they are damaged, the snapshot
+    ///     reports them as lost.
+    ///   - keepEntries: Receives the index at which the snapshot begins. It is called before this method returns, and
+    ///     before any later entry can be released, because the receiver of the snapshot needs those entries. It must
+    ///     not block or call the engine.
+    /// - Throws: An error if the engine is closed or has not recovered, or if another database is damaged.
+    public func beginCopy(
+        dispensable: Set<DatabaseKey> = [], keepEntries: (LogIndex) -> Void
+    ) throws(EngineError) -> EngineCopy {
+        let damage = self.damage
+        if let problem = damage.filter({ !dispensable.contains($0.key) }).values.min() {
+            throw EngineError(code: FailureCode.corrupt, message: problem)
+        }
         let (start, names) = try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
             let start = self.savedIndex(&state)
             keepEntries(start)
             state.copyStarts.append(start)
-            return (start, state.keys.sorted())
+            return (start, state.keys.union(damage.keys).sorted())
         }
-        let size = names.reduce(0) { $0 + ((try? DatabaseFile(path: "\(self.directory)/\($1)"))?.size ?? 0) }
-        return EngineCopy(of: self, start: start, names: names, size: size)
+        return EngineCopy(of: self, start: start, names: names, lost: Set(damage.keys))
+    }
+
+    /// Begins a snapshot of one database, for a node whose own copy is damaged. That node takes the entries after the
+    /// start from its own log. The snapshot reports the database as lost if this node has no good copy.
+    ///
+    /// - Parameter withholding: Whether to report the database as lost in any case.
+    package func beginCopy(of key: DatabaseKey, withholding: Bool) throws(EngineError) -> EngineCopy {
+        let (start, isLost, database) = try self.state.withLock { state throws(EngineError) in
+            if !state.isRecovering { try Self.checkOpen(state) }
+            // This brings the applied index up to date.
+            _ = self.savedIndex(&state)
+            let database = state.databases[key]?.database
+            let needed = database?.state.withLock { $0.oldestNeeded }
+            let saved = min(state.appliedIndex, needed?.previous ?? state.appliedIndex)
+            let isLost = withholding || saved == .zero || state.isRecovering || self.problem(of: key) != nil
+            let start = max(saved, LogIndex(1))
+            state.copyStarts.append(start)
+            return (start, isLost, database)
+        }
+        // If the start is too old for the receiver, its next attempt gets a newer one.
+        database?.hastenCheckpoint()
+        return EngineCopy(of: self, start: start, names: [key], lost: isLost ? [key] : [])
     }
 
     /// Records that the snapshot with this start has ended.

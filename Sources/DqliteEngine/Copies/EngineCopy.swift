@@ -28,6 +28,7 @@ public final class EngineCopy: Sendable {
         /// this node's log.
         public var intent: LogIndex
         /// The digest of the database after that entry, or zero if it is not known or the file is not needed.
+        /// See also ``CheckpointProgress/lostDigest``.
         public var digest: UInt64
 
         public init(intent: LogIndex, digest: UInt64 = 0) {
@@ -45,8 +46,8 @@ public final class EngineCopy: Sendable {
     private struct OpenFile {
         enum Content {
             case stored(Database)
-            /// The blank page that the entry at this index has left.
-            case deleted(at: LogIndex)
+            /// A blank page, for a database that is deleted or lost.
+            case blank(FileEnd)
         }
 
         let content: Content
@@ -62,11 +63,15 @@ public final class EngineCopy: Sendable {
     public let size: Int
     private let engine: Engine
     private let state: Mutex<State>
+    /// The databases of which this node has no good copy.
+    private let lost: Set<DatabaseKey>
 
-    init(of engine: Engine, start: LogIndex, names: [DatabaseKey], size: Int) {
+    init(of engine: Engine, start: LogIndex, names: [DatabaseKey], lost: Set<DatabaseKey>) {
         self.engine = engine
         self.start = start
-        self.size = size
+        self.lost = lost
+        self.size = names.filter { !lost.contains($0) }
+            .reduce(0) { $0 + ((try? DatabaseFile(path: "\(engine.directory)/\($1)"))?.size ?? 0) }
         self.state = Mutex(State(names: names[...], newestIntent: start))
     }
 
@@ -92,6 +97,10 @@ public final class EngineCopy: Sendable {
 
     /// Returns `nil` if the database was empty at the start, so that its entries create it.
     private func open(_ name: DatabaseKey) throws(EngineError) -> OpenFile? {
+        if self.lost.contains(name) {
+            let end = FileEnd(intent: self.start, digest: CheckpointProgress.lostDigest)
+            return OpenFile(content: .blank(end), size: Self.pageSize)
+        }
         do throws(EngineError) {
             let database = try self.engine.beginUse(of: name)
             let size = database.storedPages * Self.pageSize
@@ -106,7 +115,7 @@ public final class EngineCopy: Sendable {
         // The entries before a deletion build on a file that is gone. The receiver must know that what they produce is
         // no database, exactly as for a file that has shrunk.
         let deletion = try self.engine.progress(of: name).done
-        return deletion > self.start ? OpenFile(content: .deleted(at: deletion), size: Self.pageSize) : nil
+        return deletion > self.start ? OpenFile(content: .blank(FileEnd(intent: deletion)), size: Self.pageSize) : nil
     }
 
     /// Reads the next bytes of the file.
@@ -123,9 +132,7 @@ public final class EngineCopy: Sendable {
                 count = max(0, min(count, database.storedPages * Self.pageSize - file.offset))
                 let end = (file.offset + count + Self.pageSize - 1) / Self.pageSize
                 pages = try database.readStored(file.offset / Self.pageSize..<end)
-            case .deleted:
-                pages = [UInt8](repeating: 0, count: Self.pageSize)
-                rp_blank_page(&pages)
+            case .blank: pages = DatabaseFile.blankPage
             }
             pages.withUnsafeBytes { pages in
                 memory.copyMemory(from: .init(rebasing: pages.dropFirst(file.offset % Self.pageSize).prefix(count)))
@@ -149,8 +156,7 @@ public final class EngineCopy: Sendable {
             let progress = try self.engine.progress(of: DatabaseKey(database.name))
             let isNeeded = progress.needsFile || progress.intent > max(progress.done, self.start)
             end = FileEnd(intent: progress.intent, digest: isNeeded ? progress.digest : 0)
-        case .deleted(let index):
-            end = FileEnd(intent: index)
+        case .blank(let known): end = known
         }
         self.state.withLock { $0.newestIntent = max($0.newestIntent, end.intent) }
         return end

@@ -2,14 +2,30 @@ internal import DqliteProtocol
 internal import DqliteRaft
 internal import Synchronization
 
-/// The databases that an engine neither serves nor changes anymore, because their files are damaged (rule 44).
+/// The databases that an engine neither serves nor changes, because their files are damaged (rule 44).
 final class DamagedDatabases: Sendable {
-    private struct Damage {
+    struct Damage {
         var problem: String
-        /// The oldest entry that was not applied because of the damage.
-        var oldestSkipped: LogIndex?
+        /// The oldest and the newest entry that the file lacks. The log keeps them, because the repair needs them.
+        var skipped: ClosedRange<LogIndex>?
+        /// The newest of these entries that leaves the database empty. The node can repair it from there by itself.
+        var deletion: LogIndex?
+        /// Whether further entries wait instead of being skipped, because the repair is about to end.
+        var holdsEntries = false
+        /// Whether no member that responds has a good copy.
+        var isUnavailable = false
+        /// The number of deletions that this node has proposed, and whose outcome is not known yet.
+        var proposedDeletions = 0
+        /// The committed deletions that wait for the repair.
+        var waiters: [@Sendable () -> Void] = []
+
+        mutating func skip(_ index: LogIndex, deletes: Bool = false) {
+            self.skipped = min(self.skipped?.lowerBound ?? index, index)...max(self.skipped?.upperBound ?? index, index)
+            if deletes { (self.deletion, self.isUnavailable) = (index, false) }
+        }
     }
 
+    let isLeader = Atomic<Bool>(false)
     private let databases = Mutex<[DatabaseKey: Damage]>([:])
     private let hasOtherCopies: @Sendable () -> Bool
     private let events: @Sendable (EngineEvent) -> Void
@@ -22,41 +38,68 @@ final class DamagedDatabases: Sendable {
     /// The problem of each database.
     var problems: [DatabaseKey: String] { self.databases.withLock { $0.mapValues(\.problem) } }
 
-    /// The oldest entry that a damaged database lacks. The log keeps it, because it may be the only copy.
-    var oldestSkipped: LogIndex? { self.databases.withLock { $0.values.compactMap(\.oldestSkipped).min() } }
+    /// The oldest entry that a damaged database lacks.
+    var oldestSkipped: LogIndex? { self.databases.withLock { $0.values.compactMap(\.skipped?.lowerBound).min() } }
+
+    subscript(key: DatabaseKey) -> Damage? { self.databases.withLock { $0[key] } }
+
+    /// Changes the state of a database, or returns `nil` if it is not damaged.
+    @discardableResult
+    func change<Result: Sendable>(_ key: DatabaseKey, _ body: (inout Damage) -> Result) -> Result? {
+        self.databases.withLock { $0[key] == nil ? nil : body(&$0[key]!) }
+    }
 
     /// Records and reports the first problem of a database.
     ///
     /// - Returns: The error for requests to the database.
     @discardableResult
     func record(_ key: DatabaseKey, _ problem: String) -> EngineError {
-        let first = self.databases.withLock { databases in
+        let known = self.databases.withLock { databases in
             defer { databases[key] = databases[key] ?? Damage(problem: problem) }
-            return databases[key]?.problem
+            return databases[key]
         }
-        if first == nil { self.events(.damaged(database: key.name, problem: problem)) }
-        return self.error(first ?? problem)
+        if known == nil { self.events(.damaged(database: key.name, problem: problem)) }
+        return self.error(known ?? Damage(problem: problem))
+    }
+
+    /// Forgets the damage, unless an entry after `index` was skipped, or a deletion is in flight.
+    ///
+    /// - Returns: The waiters, or `nil` if the database is still damaged.
+    func remove(_ key: DatabaseKey, ifCompleteAt index: LogIndex) -> [@Sendable () -> Void]? {
+        self.databases.withLock { databases in
+            guard let damage = databases[key], damage.skipped?.upperBound ?? index <= index,
+                damage.proposedDeletions == 0
+            else { return nil }
+            return databases.removeValue(forKey: key)?.waiters
+        }
     }
 
     /// Returns the error for requests to a database, or `nil` if it is not known to be damaged.
-    func error(of key: DatabaseKey) -> EngineError? { self.databases.withLock { $0[key]?.problem }.map(self.error) }
+    func error(of key: DatabaseKey) -> EngineError? { self[key].map(self.error) }
 
-    /// Returns `true` if an entry must not be applied, because its database is damaged.
-    func skips(_ index: LogIndex, of key: DatabaseKey) -> Bool {
-        self.databases.withLock { databases in
-            guard let damage = databases[key] else { return false }
-            databases[key]?.oldestSkipped = damage.oldestSkipped ?? index
-            return true
-        }
+    /// Returns `true` if an entry must be skipped, because its database is damaged.
+    ///
+    /// - Parameter index: The index of the entry, or `nil` if the last checkpoint includes it.
+    func skips(_ index: LogIndex?, of key: DatabaseKey, deletes: Bool) -> Bool {
+        self.change(key) { damage in
+            if !damage.holdsEntries, let index { damage.skip(index, deletes: deletes) }
+            return !damage.holdsEntries
+        } ?? false
     }
 
-    private func error(_ problem: String) -> EngineError {
-        // With this code, all clients repeat the request on the next leader.
-        if self.hasOtherCopies() {
-            return EngineError(code: FailureCode.notLeader, message: "\(problem); another node has to take over")
+    private func error(_ damage: Damage) -> EngineError {
+        let advice: String
+        if !self.hasOtherCopies() {
+            advice = "no other node can take over, so delete nothing, and see docs/damage.md"
+        } else if damage.isUnavailable, self.isLeader.load(ordering: .relaxed) {
+            advice =
+                "no member that responds has a good copy; start the others, or replace or delete the database as "
+                + "docs/damage.md describes"
+        } else {
+            // With this code, all clients look for the leader, and repeat the request.
+            let message = "\(damage.problem); another node has to take over, or to provide a good copy"
+            return EngineError(code: FailureCode.notLeader, message: message)
         }
-        return EngineError(
-            code: FailureCode.corrupt,
-            message: "\(problem); no other node can take over, so delete nothing, and see docs/damage.md")
+        return EngineError(code: FailureCode.corrupt, message: "\(damage.problem); \(advice)")
     }
 }

@@ -10,6 +10,8 @@ extension Database {
         if let error = self.error(for: self.pager.damage) { throw error }
     }
 
+    var isDamaged: Bool { self.pager.damage.kind != RP_DAMAGE_NONE }
+
     private func error(for damage: rp_damage) -> EngineError? {
         let reason: String
         switch damage.kind {

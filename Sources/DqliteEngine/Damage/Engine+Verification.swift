@@ -49,8 +49,8 @@ extension Engine {
     /// Returns the digests of the databases after all entries up to `index`, which must be applied. Leaves out empty
     /// and damaged databases. Returns `nil` if the engine does not know that state, or has not recovered yet.
     package func digests(at index: LogIndex) -> [DatabaseKey: UInt64]? {
-        let damage = self.damage
-        return self.state.withLock { state in
+        self.state.withLock { state in
+            let damage = self.damage
             guard !state.isRecovering, state.closeReason == nil, index >= state.oldestKnownIndex else { return nil }
             var digests: [DatabaseKey: UInt64] = [:]
             for key in state.keys where damage[key] == nil {
@@ -98,7 +98,9 @@ extension Engine {
             try? self.parts.replicator.endCheckpoint(
                 of: key.name, at: progress.done, needsFile: progress.needsFile, digest: progress.digest)
         }
-        guard let problem = self.damage.values.min(), !self.configuration.hasOtherCopies() else { return }
+        // No file that an operator could put back would restore a lost database.
+        let problems = self.damage.filter { checkpoints[$0.key]?.isLost != true }.values
+        guard let problem = problems.min(), !self.configuration.hasOtherCopies() else { return }
         _ = self.closeDatabases()
         throw EngineError(code: FailureCode.corrupt, message: problem)
     }

@@ -57,6 +57,13 @@ extension Database {
         self.setAlarm(at: self.parts.clock.now + Self.pause)
     }
 
+    /// Begins a checkpoint soon if the file lacks entries. Writers do not wait for it.
+    func hastenCheckpoint() {
+        let now = self.parts.clock.now
+        self.state.withLock { $0.checkpoint.idleDeadline = $0.checkpoint.idleDeadline.map { min($0, now) } }
+        self.setAlarm(at: now)
+    }
+
     func checkpointAlarm(now: Instant) {
         if self.state.withLock({ exchange(&$0.checkpoint.awaitsRemoval, with: false) }) { self.checkpointed() }
         let (begins, alarm) = self.state.withLock { state -> (Bool, Instant?) in

@@ -34,6 +34,13 @@ package struct DatabaseFile: Sendable {
         self.size = Int(status.st_size)
     }
 
+    /// The content of the file of an empty database.
+    package static var blankPage: [UInt8] {
+        var page = [UInt8](repeating: 0, count: Int(RP_PAGE_SIZE))
+        rp_blank_page(&page)
+        return page
+    }
+
     package var exists: Bool { self.size != nil }
 
     /// Whether the file has at least one page, and is not that of an empty or deleted database.

@@ -97,6 +97,14 @@ struct FramesView {
         }
         self.pages = pages
     }
+
+    /// The image of page 1, or `nil` if the command does not change it.
+    var header: UnsafePointer<UInt8>? {
+        self.pages.first { $0.number == 1 }?.bytes.assumingMemoryBound(to: UInt8.self)
+    }
+
+    /// Whether the database is empty afterwards, whatever it contained before.
+    var leavesBlank: Bool { self.header.map(rp_header_is_blank) ?? false }
 }
 
 extension Entry {
@@ -118,8 +126,7 @@ extension Entry {
         guard self.kind == .command else { return nil }
         return self.data.withUnsafeBytes { bytes in
             guard let frames = try? FramesView(bytes) else { return nil }
-            let header = frames.pages.first { $0.number == 1 }?.bytes.assumingMemoryBound(to: UInt8.self)
-            return (DatabaseKey(frames.database), header.map(rp_header_is_blank) ?? false, frames.part)
+            return (DatabaseKey(frames.database), frames.leavesBlank, frames.part)
         }
     }
 }

@@ -137,6 +137,21 @@ public final class EngineSession: Sendable {
     /// Whether the session was closed and accepts no more requests.
     public var isOver: Bool { self.state.withLock { $0.machine.isClosing } }
 
+    /// The error for requests if the session is over because its database was damaged, or `nil` if it was not. Even
+    /// after the repair, the client has to open another session.
+    package var damage: EngineError? {
+        guard self.database.isDamaged else { return nil }
+        return self.database.parts.damaged.error(of: DatabaseKey(self.database.name))
+            ?? EngineError(code: FailureCode.notLeader, message: "the node has repaired the database; connect again")
+    }
+
+    /// Closes the session, whatever it is doing, because its database is damaged. Clients continue as after a change
+    /// of the leader.
+    func closeBecauseDamaged() {
+        self.state.withLock { $0.isRetired = true }
+        self.close(because: .overlayLost(.leadershipLost)) {}
+    }
+
     /// Continues a result that its sink has paused. Does nothing if no result is paused. May be called from any thread.
     public func resume() {
         self.resumes.increment()

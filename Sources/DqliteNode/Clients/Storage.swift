@@ -25,6 +25,8 @@ package protocol StorageSession: AnyObject, Sendable {
     ) -> Bool
     /// Whether the session accepts no more requests, because its engine was closed.
     var isOver: Bool { get }
+    /// See ``EngineSession/damage``.
+    var damage: EngineError? { get }
     var wantsWriteLock: Bool { get }
     func beginWriteSession() -> UInt64?
     func claim() -> Bool
@@ -37,6 +39,8 @@ package protocol StorageSession: AnyObject, Sendable {
 extension EngineSession: StorageSession {}
 
 extension StorageSession {
+    package var damage: EngineError? { nil }
+
     /// A storage that never closes idle sessions needs no claims.
     package func claim() -> Bool { true }
     package func endClaim() {}

@@ -252,6 +252,7 @@ public final class DqliteNode: Service {
             Duty(name: "version") { try await member.raiseVersionWhenDue() },
             Duty(name: "scan") { try await member.scanSlowly() },
             Duty(name: "comparison") { try await member.compareCopiesRegularly() },
+            Duty(name: "handover") { try await member.leaveLeadershipWhileDamaged() },
             Duty(name: "backups") { try await self.backUpRegularly(member) },
             Duty(name: "uploads") { try await member.uploads.expireRegularly() },
         ]

@@ -36,6 +36,7 @@ final class Member: Sendable {
     /// Whether a client has asked this node to verify all its files, and is waiting for the result.
     let readsPages = Atomic<Bool>(false)
     let snapshots: Snapshots
+    let repairs = DatabaseRepairs()
     let uploads: Uploads
 
     /// Opens the log, and creates a cluster if the configuration says so. Blocks on disk I/O.
@@ -71,6 +72,7 @@ final class Member: Sendable {
             if let installation = try SnapshotInstallation.find(in: directory) {
                 _ = try installation.install(into: log)
             }
+            try directory.finishFetches(recordedIn: log)
             if log.isPristine, let name = directory.firstDatabase {
                 throw DqliteNodeError.damage(
                     .dataDirectory, "\(directory.log) is missing or empty, but \(directory.databases)/\(name) exists")
@@ -147,7 +149,7 @@ final class Member: Sendable {
     func makeEngine(applied: LogIndex) throws -> Engine {
         var configuration = self.configuration.engine(in: self.directory.databases)
         configuration.checksumDirectory = self.directory.checksums
-        configuration.hasOtherCopies = { [weak self] in self?.hasOtherVoters ?? false }
+        configuration.hasOtherCopies = { [weak self] in self?.hasOtherCopies ?? false }
         configuration.usesParts = { [weak driver = self.driver] in
             driver.map { $0.view.configuration.version >= .parts } ?? false
         }
@@ -188,7 +190,7 @@ final class Member: Sendable {
             self.logger.error(
                 "A database file was removed; save a backup before this node stops, because it will not start again",
                 metadata: ["file.path": "\(path)"])
-        case .damaged(_, let problem): self.found(Damage(problem: problem))
+        case .damaged(let database, let problem): self.found(problem, in: DatabaseKey(database))
         case .snapshotClosed(let database, let pages):
             self.logger.warning(
                 "Closed an old read snapshot to free memory",

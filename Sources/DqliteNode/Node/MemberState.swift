@@ -7,8 +7,10 @@ struct MemberState: Equatable, Sendable {
     var isRunning = false
     /// Whether the applier has applied the first entry of a term in which this node leads, and has not stepped down.
     var isApplierLeading = false
-    /// The first damage that the member has found.
+    /// The first damage for which the whole node has to be replaced.
     var damage: Damage?
+    /// Whether the member is repairing single databases.
+    var hasDamagedDatabases = false
     /// Whether a database differs from another member's, and this node's copy has no majority.
     var isDisputed = false
     /// Whether the node is damaged, and the cluster no longer depends on its data.

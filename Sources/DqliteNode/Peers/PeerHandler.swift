@@ -15,11 +15,15 @@ package protocol PeerReceiver: Sendable {
     func received(_ message: PeerMessage, from node: NodeID)
     /// Returns the handler for a snapshot that a node wants to send.
     func snapshotReceiver(from node: NodeID) -> any ChannelHandler
+    /// Returns the handler for a node that asks for a database, or `nil` to close the connection.
+    func databaseSender(to node: NodeID) -> (any ChannelHandler)?
     /// Called when a node has sent a part of a message that only a leader sends.
     func contact(from node: NodeID)
 }
 
 extension PeerReceiver {
+    package func databaseSender(to node: NodeID) -> (any ChannelHandler)? { nil }
+
     /// Accepts a connection on which only other nodes may send messages.
     ///
     /// - Parameter limit: How long the first bytes and the greeting may take.
@@ -90,7 +94,10 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
             var isWhole = false
             while true {
                 if self.assembled == nil, RaftCodec.beginsSnapshot(self.received) {
-                    return self.becomeReceiver(of: sender, context: context)
+                    return self.handOver(to: self.receiver.snapshotReceiver(from: sender), context: context)
+                }
+                if self.assembled == nil, RaftCodec.beginsFetch(self.received) {
+                    return self.handOver(to: self.receiver.databaseSender(to: sender), context: context)
                 }
                 guard let message = try self.nextMessage() else { break }
                 self.receiver.received(message, from: sender)
@@ -131,11 +138,12 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.receiver.connected(other)
     }
 
-    /// Replaces this handler with one that receives a snapshot.
-    private func becomeReceiver(of sender: NodeID, context: ChannelHandlerContext) {
+    /// Replaces this handler with one that transfers a snapshot.
+    private func handOver(to handler: (any ChannelHandler)?, context: ChannelHandlerContext) {
+        guard let handler else { return context.close(promise: nil) }
         let rest = self.received
         self.received = ByteBuffer()
-        context.replace(self, with: self.receiver.snapshotReceiver(from: sender), received: rest)
+        context.replace(self, with: handler, received: rest)
     }
 
     private func nextMessage() throws(WireError) -> PeerMessage? {

@@ -37,6 +37,7 @@ enum RaftCodec {
         static let readIndexResult: UInt64 = 34
         static let roundMark: UInt64 = 35
         static let snapshotBegin: UInt64 = 64
+        static let fetchDatabase: UInt64 = 73
     }
 
     private static let maximumHeaderSize: UInt64 = 4 << 20
@@ -144,6 +145,11 @@ enum RaftCodec {
     /// Returns `true` if the buffer begins with the first message of a snapshot.
     static func beginsSnapshot(_ buffer: ByteBuffer) -> Bool {
         buffer.getInteger(at: buffer.readerIndex, endianness: .little, as: UInt64.self) == Code.snapshotBegin
+    }
+
+    /// Returns `true` if the buffer begins with a request for a database.
+    static func beginsFetch(_ buffer: ByteBuffer) -> Bool {
+        buffer.getInteger(at: buffer.readerIndex, endianness: .little, as: UInt64.self) == Code.fetchDatabase
     }
 
     /// Returns `true` if the buffer begins with entries or with a part of a long message, which only a leader sends.

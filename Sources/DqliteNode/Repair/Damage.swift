@@ -1,3 +1,4 @@
+import DqliteRaft
 import Logging
 
 /// A problem with the files of a node.
@@ -6,6 +7,8 @@ struct Damage: Equatable, Sendable {
     var problem: String
     /// Whether a database differs from the other copies although its file is intact. It may then be the right one.
     var isDifference = false
+
+    var headline: String { self.isDifference ? "A database differs from most other copies" : "A file is damaged" }
 }
 
 extension Member {
@@ -22,12 +25,19 @@ extension Member {
 }
 
 extension Logger {
+    /// Reports damage for which only one database is replaced.
+    func log(_ damage: Damage, in database: DatabaseKey) {
+        self.error(
+            "\(damage.headline); this node fetches the database from another member",
+            metadata: ["dqlite.database": "\(database)", "error": "\(damage.problem)"])
+    }
+
+    /// Reports damage for which the whole node is replaced.
     func log(_ damage: Damage) {
-        let start = damage.isDifference ? "A database differs from most other copies" : "A file is damaged"
         self.error(
             """
-            \(start); this node gets a fresh copy when a healthy node leads; if there is none, delete nothing, and see \
-            docs/damage.md
+            \(damage.headline); this node gets a fresh copy when a healthy node leads; if there is none, delete \
+            nothing, and see docs/damage.md
             """, metadata: ["error": "\(damage.problem)"])
     }
 }

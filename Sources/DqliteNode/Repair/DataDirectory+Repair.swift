@@ -83,15 +83,20 @@ extension DataDirectory {
         for folder in [self.damaged, self.damaged + Self.again] where try SnapshotFiles.exists(folder + Self.keep) {
             mustKeep = true
         }
-        var number = 1
-        while try SnapshotFiles.exists("\(self.path)/differing-\(number)") { number += 1 }
-        let kept = mustKeep ? "\(self.path)/differing-\(number)" : nil
+        let kept = mustKeep ? try self.unusedFolderForOldFiles() : nil
         // Rename the files before removing them, because a part of them might no longer name its cluster.
         try SnapshotFiles.removeTree(self.removing)
         try SnapshotFiles.rename(self.damaged, to: kept ?? self.removing)
         try SnapshotFiles.syncDirectory(self.path)
         try SnapshotFiles.removeTree(self.removing)
         return kept
+    }
+
+    /// Returns a path for files that only an operator may remove. Blocks on disk I/O.
+    func unusedFolderForOldFiles() throws(SnapshotError) -> String {
+        var number = 1
+        while try SnapshotFiles.exists("\(self.path)/differing-\(number)") { number += 1 }
+        return "\(self.path)/differing-\(number)"
     }
 
     /// Throws if the node has run before, but cannot use its folders, or has lost its log. Without the log, it must not

@@ -111,6 +111,8 @@ extension Member {
     }
 
     @Sendable private func isIntactMember(_ state: MemberState) -> Bool {
-        state.damage == nil && self.isMember && self.driver.view.configuration[self.id]?.awaitsVote == false
+        // The old files may have the last copy of a database that the others have lost.
+        state.damage == nil && !state.hasDamagedDatabases && self.isMember
+            && self.driver.view.configuration[self.id]?.awaitsVote == false
     }
 }

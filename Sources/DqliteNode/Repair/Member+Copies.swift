@@ -70,7 +70,11 @@ extension Member {
             let isDue = ContinuousClock.now >= reminder
             if isDue, !confirmed.isEmpty { reminder = .now + .seconds(60) }
             for difference in confirmed { self.handle(difference, logs: isDue) }
-            if round.isAccepted || !confirmed.isEmpty { self.state.change { $0.isDisputed = !round.isAccepted } }
+            if round.isAccepted || !confirmed.isEmpty {
+                self.state.change { $0.isDisputed = !round.isAccepted }
+                self.repairs.disputed = Set(
+                    confirmed.filter { $0.majority?.contains(self.id.rawValue) != true }.map(\.database))
+            }
             if isSettled, round.isAccepted || .now - withoutLeader > .seconds(3) {
                 self.driver.awaitsComparison.store(false, ordering: .relaxed)
             }
@@ -113,7 +117,7 @@ extension Member {
         }
         let problem =
             "the file \(self.directory.databases)/\(difference.database) differs from the copies of most voters"
-        self.record(Damage(problem: problem, isDifference: true))
+        self.repairs.setMajority(difference.majority, for: difference.database)
         self.engines.engine?.reject(difference.database, because: problem)
     }
 }

@@ -47,7 +47,7 @@ extension Member {
         }
     }
 
-    /// Reports damage. If another node can take over, this node hands over and later replaces its data.
+    /// Reports damage. If another node can take over, this node hands over and later replaces all its data.
     func found(_ damage: Damage) {
         self.record(damage)
         self.driver.append(.damaged)

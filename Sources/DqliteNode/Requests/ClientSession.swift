@@ -35,8 +35,8 @@ package final class ClientSession: Sendable {
 
     private func endClaim() { if self.isStateless { self.storage.endClaim() } }
 
-    /// Whether the engine has closed the session, to stop or to install a snapshot. Close the connection then, because
-    /// only a new one can open the new databases.
+    /// Whether the engine has closed the session, to stop, to install a snapshot, or to repair its database. Close the
+    /// connection then, because only a new one can open the new databases.
     package var isOver: Bool { self.storage.isOver }
     var wantsWriteLock: Bool { self.storage.wantsWriteLock }
 
@@ -64,7 +64,7 @@ package final class ClientSession: Sendable {
         let context = checked
         // go-dqlite releases its statements even after the node has lost its leadership.
         if kind != .finalize || self.caller.encoding != .dqlite { try self.caller.admit(context) }
-        guard !self.isOver else { throw .isReceiving }
+        guard !self.isOver else { throw self.storage.damage ?? .isReceiving }
         if self.mayHaveToWait(context) {
             let isFresh = self.confirmFreshness(for: context, sink: sink) { [storage] in
                 storage.run(kind, revision: revision, request: RequestBody(buffer: body), context: context, sink: sink)

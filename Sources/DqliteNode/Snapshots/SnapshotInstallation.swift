@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteFraming
 import DqliteLog
 import DqliteProtocol
@@ -134,6 +135,7 @@ struct SnapshotInstallation: Sendable {
         if try SnapshotFiles.exists(received) {
             if try SnapshotFiles.exists(directory.databases) {
                 try self.step(.moveOldFiles)
+                try self.keepLostDatabases(in: received)
                 try SnapshotFiles.removeTree(directory.replaced)
                 try SnapshotFiles.rename(directory.databases, to: directory.replaced)
             }
@@ -143,6 +145,17 @@ struct SnapshotInstallation: Sendable {
         try self.step(.syncMoves)
         try SnapshotFiles.syncDirectory(directory.installing)
         try SnapshotFiles.syncDirectory(directory.path)
+    }
+
+    /// Moves this node's files of the databases that the sender has lost among the received ones. Such a file is
+    /// outdated or damaged, but it may be the best that an operator can salvage.
+    private func keepLostDatabases(in received: String) throws(SnapshotError) {
+        for database in self.databases where database.digest == CheckpointProgress.lostDigest {
+            let path = "\(self.directory.databases)/\(database.name)"
+            guard (try? DatabaseFile(path: path))?.hasContent == true else { continue }
+            try SnapshotFiles.rename(path, to: "\(received)/\(database.name)")
+            try SnapshotFiles.syncDirectory(received)
+        }
     }
 
     /// Ends the installation by renaming its directory, and then removes the old files. If the removal is interrupted,

@@ -68,7 +68,9 @@ final class Snapshots: Sendable {
                 throw SnapshotError(.cancelled, "this node's data differs from another copy, or was not compared yet")
             }
             // From here on, the log keeps the entries that the receiver will need.
-            let copy = try engine.beginCopy { member.driver.append(.stream(stream, start: $0)) }
+            let copy = try engine.beginCopy(dispensable: member.repairs.databasesWithoutCopy(on: node)) {
+                member.driver.append(.stream(stream, start: $0))
+            }
             member.logger.notice(
                 "Sending a snapshot to a lagging member",
                 metadata: [

@@ -31,6 +31,7 @@ extension Member {
         let partial = try await self.reportOfRaft()
         return try await DqliteNode.blocking {
             var report = partial
+            if report.problem.isEmpty { report.problem = self.engines.engine?.damage.values.min() ?? "" }
             if report.problem.isEmpty, self.directory.isRepairing { report.problem = "it is replacing damaged files" }
             if report.problem.isEmpty, let name = self.engines.engine?.failingCheckpoint {
                 report.problem = "it cannot write a checkpoint of the database \(name.debugDescription)"

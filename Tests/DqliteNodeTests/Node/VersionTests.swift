@@ -86,8 +86,8 @@ private final class MixedCluster {
 @Suite(.timeLimit(.minutes(3)))
 struct VersionTests {
     @Test func newClustersHaveNewestVersion() async throws {
-        try await MixedCluster.with([.newest, .newest, .newest]) { #expect($0.versions == [3]) }
-        try await withNode { #expect($0.node.status?.version == 3) }
+        try await MixedCluster.with([.newest, .newest, .newest]) { #expect($0.versions == [4]) }
+        try await withNode { #expect($0.node.status?.version == 4) }
     }
 
     @Test func versionRisesOnCommandOnceAllMembersSupportIt() async throws {
@@ -103,8 +103,8 @@ struct VersionTests {
             #expect(silent.status == 1 && silent.output.contains("at \(cluster.addresses[1]) does not respond"))
             #expect(cluster.versions == [2])
             try await cluster.start(1, as: .newest)
-            for _ in 0..<2 { #expect(try await cluster.upgrade() == ("The cluster has version 3.\n", 0)) }
-            try await cluster.wait { cluster.versions == [3] }
+            for _ in 0..<2 { #expect(try await cluster.upgrade() == ("The cluster has version 4.\n", 0)) }
+            try await cluster.wait { cluster.versions == [4] }
 
             try await cluster.start(1, as: .oldest, wiped: true)
             try await cluster.wait { cluster.hasLogged("the other node supports only 2; upgrade that node") }
@@ -112,15 +112,15 @@ struct VersionTests {
         }
     }
 
-    @Test func versionRisesAfterDelay() async throws {
-        try await MixedCluster.with([.oldest, .oldest, .oldest]) { cluster in
+    @Test(arguments: [2, 3] as [UInt8]) func versionRisesAfterDelay(from first: UInt8) async throws {
+        try await MixedCluster.with(Array(repeating: ClusterVersion(rawValue: first), count: 3)) { cluster in
             cluster.delay = .milliseconds(400)
             for index in 0..<3 {
-                #expect(cluster.versions == [2] && !cluster.hasLogged("All members support"))
+                #expect(cluster.versions == [.init(first)] && !cluster.hasLogged("All members support"))
                 try await cluster.start(index, as: .newest)
                 try await cluster.wait { cluster.nodes[index]?.node.status?.leader != nil }
             }
-            try await cluster.wait { cluster.versions == [3] }
+            try await cluster.wait { cluster.versions == [4] }
             #expect(cluster.hasLogged("The cluster has a newer version"))
         }
     }
@@ -133,7 +133,7 @@ struct VersionTests {
         let members = [0, 1, 2, 3].map {
             VersionedMember(serverID: UInt64($0 + 1), address: "\($0):1", role: .voter, flags: $0)
         }
-        let described = VersionedConfiguration(version: 3, clusterCreated: 5, clusterNumber: 6, members: members)
+        let described = VersionedConfiguration(version: 4, clusterCreated: 5, clusterNumber: 6, members: members)
         #expect(configuration.encoded() == (try? described.dqliteBytes()))
     }
 
@@ -149,7 +149,7 @@ struct VersionTests {
             (.command, [1, 9, 0, 0, 0, 0, 0, 0]), (.command, try CheckpointCommand(name: "a").dqliteBytes()),
             (.command, try partial.dqliteBytes()), (.command, try misnamed.dqliteBytes()),
             (.command, try frames.dqliteBytes() + [UInt8](repeating: 0, count: 8)),
-            (.configuration, [4] + Configuration().encoded().dropFirst()),
+            (.configuration, [5] + Configuration().encoded().dropFirst()),
         ]
         let known = try frames.dqliteBytes()
         let recorded = RecordedLog()
@@ -186,7 +186,7 @@ struct VersionTests {
                 files = []
                 let log = try Log(directory: path + "/log")
                 defer { log.close() }
-                try log.save(StoredConfiguration(index: LogIndex(1), data: [4, 0, 0, 0, 0, 0, 0, 0]))
+                try log.save(StoredConfiguration(index: LogIndex(1), data: [5, 0, 0, 0, 0, 0, 0, 0]))
             } else if name == "installing/record" {
                 try FileManager.default.createDirectory(
                     atPath: path + "/installing", withIntermediateDirectories: false)
@@ -211,6 +211,6 @@ struct VersionTests {
         let (process, output, _) = try Tool.start(["--version"])
         let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
         process.waitUntilExit()
-        #expect(text.wholeMatch(of: /dqlite \d+\.\d+\.\d+\S*\nformats 1 to 3\nSQLite 3\.\d+\.\d+\n/) != nil)
+        #expect(text.wholeMatch(of: /dqlite \d+\.\d+\.\d+\S*\nformats 1 to 4\nSQLite 3\.\d+\.\d+\n/) != nil)
     }
 }

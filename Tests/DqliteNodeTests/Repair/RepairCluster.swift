@@ -24,12 +24,19 @@ struct RepairCluster {
     let addresses: [String]
     private let root: String
 
-    static func with(_ body: (RepairCluster) async throws -> Void) async throws {
+    /// The last version that replaces a whole node because of one database, and the newest one.
+    static let versions = [ClusterVersion(rawValue: 3), .newest]
+
+    static func with(
+        version: ClusterVersion = .newest, _ body: (RepairCluster) async throws -> Void
+    ) async throws {
         let log = RecordedLog()
         let root = Mutex("")
         try await DqliteTestCluster.with(logger: Logger(label: "test") { _ in log }) { configuration in
             configuration.storage.checkpointIdleLimit = .milliseconds(10)
             configuration.storage.logSegmentSize = 1 << 20
+            configuration.storage.maximumLogSize = 128 << 20
+            configuration.newestVersion = version
             root.withLock { $0 = (configuration.dataDirectory as NSString).deletingLastPathComponent }
         } _: { nodes in
             func withClient(_ name: String, _ body: (DqliteClient) async throws -> Void) async throws {
@@ -55,15 +62,20 @@ struct RepairCluster {
 
     /// Stops nodes when their files contain all entries.
     func stop(_ ids: UInt64...) async throws {
+        try await self.waitForFiles(of: ids)
+        for id in ids { await self.nodes.stop(id) }
+    }
+
+    /// Waits until the files of these nodes contain all entries.
+    func waitForFiles(of ids: [UInt64] = [1, 2, 3], names: [String] = ["test", "other"]) async throws {
         try await self.nodes.waitUntilEqual()
         for id in ids {
-            for name in ["test", "other"] {
+            for name in names {
                 let dump = try await #require(self.nodes.node(id)).dump(database: name)
                 let file = URL(filePath: self.directory(id) + "/databases/" + name)
                 try await self.wait { (try? Data(contentsOf: file))?.elementsEqual(dump.readableBytesView) == true }
             }
         }
-        for id in ids { await self.nodes.stop(id) }
     }
 
     func makeLeader(_ id: UInt64) async throws {
@@ -84,6 +96,24 @@ struct RepairCluster {
         }
     }
 
+    /// Waits until a node has repaired itself or one of its databases.
+    func waitForRepair() async throws {
+        try await self.wait { !(self.logged("This node is repaired") + self.logged("Repaired a database")).isEmpty }
+    }
+
+    /// Runs SQL on a database, and returns the number in the first row, if there is one.
+    @discardableResult
+    func run(_ sql: String, on database: String) async throws -> Int? {
+        var configuration = DqliteClientConfiguration(seeds: self.nodes.addresses, database: database)
+        configuration.callTimeout = .seconds(60)
+        return try await DqliteClient.withClient(configuration: configuration, logger: RecordedCluster.logger) {
+            client in
+            if sql.hasPrefix("SELECT") { return try await client.value(DqliteQuery(unsafeSQL: sql), as: Int.self) }
+            try await client.execute(DqliteQuery(unsafeSQL: sql))
+            return nil
+        }
+    }
+
     /// Waits until all nodes vote, and `dqlite verify` would find nothing.
     func waitUntilHealthy() async throws {
         try await self.nodes.waitUntil { $0.servers.count { $0.role == .voter } == 3 }
@@ -100,6 +130,20 @@ struct RepairCluster {
         try file.write(contentsOf: Data("1500 owes \(amount)".utf8))
         try file.close()
     }
+
+    /// Changes a byte in the fifth page of a database file.
+    func flip(_ name: String, on id: UInt64) throws {
+        let file = try FileHandle(forUpdating: URL(filePath: "\(self.directory(id))/databases/\(name)"))
+        try file.seek(toOffset: 20000)
+        let byte = try #require(try file.read(upToCount: 1)?.first)
+        try file.seek(toOffset: 20000)
+        try file.write(contentsOf: [~byte])
+        try file.close()
+    }
+
+    /// Lets all nodes read their files, and returns the problems.
+    @discardableResult
+    func verify() async throws -> [String] { try await ClusterVerification(members: self.addresses).problems }
 
     /// Removes the digests from the log of a stopped node, as if a release without them had written it.
     func forgetDigests(of id: UInt64) throws {

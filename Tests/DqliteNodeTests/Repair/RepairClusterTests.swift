@@ -55,8 +55,9 @@ import Testing
         SELECT count(*) FROM t WHERE v = 'paid'
         """
 
-    @Test func stoppedNodeGetsFreshCopy() async throws {
-        try await RepairCluster.with { cluster in
+    @Test(arguments: RepairCluster.versions)
+    func stoppedNodeGetsFreshCopy(version: ClusterVersion) async throws {
+        try await RepairCluster.with(version: version) { cluster in
             try await cluster.stop(3)
             let older = try Data(contentsOf: URL(filePath: cluster.directory(3) + "/databases/test"))
             // Reading a file is harmless.
@@ -73,9 +74,11 @@ import Testing
                 let name = try change.apply(to: cluster.directory(id), older: older)
                 cluster.log.events.withLock { $0 = [] }
                 try await cluster.nodes.start(id)
-                try await cluster.wait { !cluster.logged("This node is repaired").isEmpty }
+                try await cluster.waitForRepair()
                 try await cluster.waitUntilHealthy()
                 #expect(cluster.logged("A file is damaged").first?.contains(name) == true, "\(change)")
+                let replacesNode = version < .databaseRepairs || !name.hasPrefix("databases/")
+                #expect(cluster.logged("Moved this node's data").isEmpty != replacesNode, "\(change)")
                 #expect(!FileManager.default.fileExists(atPath: cluster.directory(id) + "/damaged"))
             }
             try await cluster.stop(1, 2, 3)
@@ -88,8 +91,9 @@ import Testing
         }
     }
 
-    @Test func leaderHandsOverWithoutFailingTheWrite() async throws {
-        try await RepairCluster.with { cluster in
+    @Test(arguments: RepairCluster.versions)
+    func leaderHandsOverWithoutFailingTheWrite(version: ClusterVersion) async throws {
+        try await RepairCluster.with(version: version) { cluster in
             // After a restart, the node has none of the pages in memory.
             try await cluster.stop(3)
             try await cluster.nodes.start(3)
@@ -102,7 +106,7 @@ import Testing
             let value = try await cluster.client.value(
                 "SELECT substr(v, 1, 13) FROM t WHERE id = 1500", as: String.self)
             #expect(value == "1500 owes 100")
-            try await cluster.wait { !cluster.logged("This node is repaired").isEmpty }
+            try await cluster.waitForRepair()
             // The stream outlives the repair.
             _ = await changes.next()
             try await cluster.makeLeader(3)
@@ -110,8 +114,9 @@ import Testing
         }
     }
 
-    @Test func verificationFindsDamageThatNothingReads() async throws {
-        try await RepairCluster.with { cluster in
+    @Test(arguments: RepairCluster.versions)
+    func verificationFindsDamageThatNothingReads(version: ClusterVersion) async throws {
+        try await RepairCluster.with(version: version) { cluster in
             let file = cluster.directory(2) + "/databases/test"
             try await cluster.stop(2)
             try await cluster.nodes.start(2)
@@ -122,14 +127,15 @@ import Testing
             try RepairCluster.changeValue(in: file)
             let damaged = try await Tool.run(command)
             #expect(damaged.status == 1 && damaged.output.hasPrefix("node 2 at \(cluster.addresses[1]) "))
-            try await cluster.wait { !cluster.logged("This node is repaired").isEmpty }
+            try await cluster.waitForRepair()
             try await cluster.waitUntilHealthy()
         }
     }
 
-    /// Without node 2, the cluster cannot repair node 3.
-    @Test func liveQueryLeavesDamagedFollower() async throws {
-        try await RepairCluster.with { cluster in
+    /// Without node 2, a cluster of version 3 cannot repair node 3.
+    @Test(arguments: RepairCluster.versions)
+    func liveQueryLeavesDamagedFollower(version: ClusterVersion) async throws {
+        try await RepairCluster.with(version: version) { cluster in
             try await cluster.stop(3)
             try await cluster.nodes.start(3)
             try await cluster.makeLeader(1)
@@ -152,8 +158,9 @@ import Testing
         }
     }
 
-    @Test func copyThatDiffersAtTheUpgradeIsKept() async throws {
-        try await RepairCluster.with { cluster in
+    @Test(arguments: RepairCluster.versions)
+    func copyThatDiffersAtTheUpgradeIsKept(version: ClusterVersion) async throws {
+        try await RepairCluster.with(version: version) { cluster in
             try await cluster.stop(1, 2, 3)
             try RepairCluster.changeValue(in: cluster.directory(3) + "/databases/test")
             for id: UInt64 in 1...3 { try cluster.forgetDigests(of: id) }
@@ -165,7 +172,7 @@ import Testing
             let sql = "SELECT substr(v, 1, 13) FROM t WHERE id = 1500"
             let value = try await cluster.client.value(DqliteQuery(unsafeSQL: sql), as: String.self)
             try #require(value == "1500 owes 100")
-            try await cluster.wait { !cluster.logged("This node is repaired").isEmpty }
+            try await cluster.waitForRepair()
             try await cluster.waitUntilHealthy()
             #expect(cluster.logged("A database differs from most").first?.contains("3/databases/test") == true)
             let names = try FileManager.default.contentsOfDirectory(atPath: cluster.directory(3))
@@ -194,8 +201,9 @@ import Testing
         }
     }
 
-    @Test func nothingIsDiscardedWithoutHealthyCopy() async throws {
-        try await RepairCluster.with { cluster in
+    @Test(arguments: RepairCluster.versions)
+    func nothingIsDiscardedWithoutHealthyCopy(version: ClusterVersion) async throws {
+        try await RepairCluster.with(version: version) { cluster in
             try await cluster.stop(1, 2, 3)
             for id: UInt64 in 1...3 {
                 try FileManager.default.removeItem(atPath: cluster.directory(id) + "/databases/other")

@@ -115,4 +115,5 @@ public let allMessages: [any WireMessage.Type] = [
     VerifyResponse.self,
     ListDatabasesResponse.self,
     RaiseVersionResponse.self,
+    FetchDatabase.self,
 ]

@@ -337,4 +337,7 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("RaiseVersionResponse", Dqlite_RaiseVersionResponse.self) {
         UnsafeMutableRawPointer(dqlite__raise_version_response__unpack(nil, $0, $1))
     },
+    OracleMessage("FetchDatabase", Dqlite_FetchDatabase.self) {
+        UnsafeMutableRawPointer(dqlite__fetch_database__unpack(nil, $0, $1))
+    },
 ]

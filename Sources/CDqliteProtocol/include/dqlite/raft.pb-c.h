@@ -36,6 +36,7 @@ typedef struct Dqlite__SnapshotAccepted Dqlite__SnapshotAccepted;
 typedef struct Dqlite__SnapshotProgress Dqlite__SnapshotProgress;
 typedef struct Dqlite__SnapshotReceived Dqlite__SnapshotReceived;
 typedef struct Dqlite__SnapshotFailed Dqlite__SnapshotFailed;
+typedef struct Dqlite__FetchDatabase Dqlite__FetchDatabase;
 typedef struct Dqlite__ClusterMember Dqlite__ClusterMember;
 typedef struct Dqlite__ClusterConfiguration Dqlite__ClusterConfiguration;
 typedef struct Dqlite__VersionedConfiguration Dqlite__VersionedConfiguration;
@@ -525,7 +526,8 @@ struct  Dqlite__SnapshotFileEnd
    */
   uint64_t intent;
   /*
-   * Digest of the database after the entry at `intent`, or zero if it is not known.
+   * Digest of the database after the entry at `intent`, or zero if it is not known. Digests are odd. From version 4 on,
+   * the value 4 says that the sender has no good copy of the database, and has sent a blank page instead.
    */
   uint64_t digest;
 };
@@ -611,6 +613,25 @@ struct  Dqlite__SnapshotFailed
 };
 #define DQLITE__SNAPSHOT_FAILED__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__snapshot_failed__descriptor) \
+    , (char *)protobuf_c_empty_string }
+
+
+/*
+ * Asks a member for its copy of one database, to replace a damaged one. Only a cluster of version 4 uses this message.
+ * It is the first one on a separate connection, on which the other member then sends a snapshot with at most that
+ * database. Its SnapshotBegin has the term zero and an empty configuration. A snapshot without a file says that the
+ * database was empty at `last_index`.
+ */
+struct  Dqlite__FetchDatabase
+{
+  ProtobufCMessage base;
+  /*
+   * Name of the database.
+   */
+  char *name;
+};
+#define DQLITE__FETCH_DATABASE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__fetch_database__descriptor) \
     , (char *)protobuf_c_empty_string }
 
 
@@ -1182,6 +1203,25 @@ Dqlite__SnapshotFailed *
 void   dqlite__snapshot_failed__free_unpacked
                      (Dqlite__SnapshotFailed *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__FetchDatabase methods */
+void   dqlite__fetch_database__init
+                     (Dqlite__FetchDatabase         *message);
+size_t dqlite__fetch_database__get_packed_size
+                     (const Dqlite__FetchDatabase   *message);
+size_t dqlite__fetch_database__pack
+                     (const Dqlite__FetchDatabase   *message,
+                      uint8_t             *out);
+size_t dqlite__fetch_database__pack_to_buffer
+                     (const Dqlite__FetchDatabase   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__FetchDatabase *
+       dqlite__fetch_database__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__fetch_database__free_unpacked
+                     (Dqlite__FetchDatabase *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__ClusterMember methods */
 void   dqlite__cluster_member__init
                      (Dqlite__ClusterMember         *message);
@@ -1361,6 +1401,9 @@ typedef void (*Dqlite__SnapshotReceived_Closure)
 typedef void (*Dqlite__SnapshotFailed_Closure)
                  (const Dqlite__SnapshotFailed *message,
                   void *closure_data);
+typedef void (*Dqlite__FetchDatabase_Closure)
+                 (const Dqlite__FetchDatabase *message,
+                  void *closure_data);
 typedef void (*Dqlite__ClusterMember_Closure)
                  (const Dqlite__ClusterMember *message,
                   void *closure_data);
@@ -1408,6 +1451,7 @@ extern const ProtobufCMessageDescriptor dqlite__snapshot_accepted__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__snapshot_progress__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__snapshot_received__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__snapshot_failed__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__fetch_database__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cluster_member__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cluster_configuration__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__versioned_configuration__descriptor;

@@ -226,7 +226,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             context.write(NIOAny(self.response), promise: nil)
             self.finished(job, in: slot, isFailure: false)
         } catch {
-            let isOver = error == .isReceiving && self.sessions?[slot]?.session.isOver == true
+            let isOver = self.sessions?[slot]?.session.isOver == true
             self.finish(slot, with: error.response)
             if isOver { self.close() }
         }

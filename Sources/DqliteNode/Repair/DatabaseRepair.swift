@@ -1,0 +1,190 @@
+import DqliteEngine
+import DqliteLog
+import DqliteRaft
+import Logging
+import NIOCore
+
+/// One attempt to replace a damaged database with the copy of another member (rule 45).
+///
+/// The copy is a snapshot of that database alone. This node's own log has the entries that complete it.
+struct DatabaseRepair: Sendable {
+    /// A received file, which has all entries up to `start`, and may have pages of those up to `intent`.
+    private struct Copy {
+        var start: LogIndex
+        var intent: LogIndex
+        /// The digest at the intent, or zero if the database is empty there.
+        var digest: UInt64 = 0
+    }
+
+    /// The reason why a member's copy is of no use: it is damaged too, or the log lacks the entries that follow it.
+    struct NoUsableCopy: Error {}
+
+    /// The number of bytes that a thread reads before the attempt can be canceled.
+    private static let step = 4 << 20
+    /// The pauses while the attempt waits for the engine.
+    private static let polling = Backoff(first: .milliseconds(1), longest: .milliseconds(100))
+
+    private let key: DatabaseKey
+    private let member: Member
+    private let engine: Engine
+    /// The log keeps all entries of the database after this index.
+    private let oldestStart: LogIndex
+
+    /// Closes the database.
+    init(of key: DatabaseKey, in engine: Engine, _ member: Member) async throws {
+        var start: LogIndex?
+        try await Self.polling.retry {
+            start = try await DqliteNode.blocking { try engine.closeDamaged(key) }
+            return start != nil
+        }
+        (self.key, self.member, self.engine, self.oldestStart) = (key, member, engine, start!)
+    }
+
+    /// The index up to which entries are applied, and durable in this node's log (rule 2).
+    private var settledIndex: LogIndex { min(self.member.driver.appliedIndex, self.member.driver.durableIndex) }
+
+    /// Replaces the database with the copy of a member.
+    func fetch(from node: NodeID) async throws {
+        try await self.replace { file in
+            let snapshot = try await self.member.fetchDatabase(
+                self.key, from: node, into: file.folder, startingAtOrAfter: self.oldestStart, space: self.engine.space)
+            let start = snapshot.metadata.index
+            guard let database = snapshot.databases.first else {
+                try await DqliteNode.blocking { try file.createBlank() }
+                return Copy(start: start, intent: start)
+            }
+            guard database.digest != CheckpointProgress.lostDigest else { throw NoUsableCopy() }
+            return Copy(start: start, intent: max(start, database.intent), digest: database.digest)
+        }
+    }
+
+    /// Replaces the database with an empty one, because the entry at `index` deletes it.
+    func beginAgain(atDeletion index: LogIndex) async throws {
+        try await self.replace { file in
+            try await DqliteNode.blocking { try file.createBlank() }
+            return Copy(start: index.previous, intent: index)
+        }
+    }
+
+    /// Lets the log remove the entries that the database lacks. Returns `false` if there are none.
+    func dropEntries() async throws -> Bool {
+        try await DqliteNode.blocking {
+            try self.engine.dropEntries(of: self.key, through: self.settledIndex) { progress in
+                try self.keepIfDiffering()
+                try self.member.log.saveCheckpoint(of: self.key.name, progress)
+            }
+        }
+    }
+
+    private func replace(with receive: (FetchedFile) async throws -> Copy) async throws {
+        let file = try await DqliteNode.blocking { try FetchedFile(of: self.key, in: self.member.directory) }
+        let restored: RestoredDatabase
+        let progress: CheckpointProgress
+        do {
+            progress = try await self.verify(file, try await receive(file))
+            restored = try await DqliteNode.blocking {
+                try self.engine.restore(self.key, progress) {
+                    try self.keepIfDiffering()
+                    try file.commit(progress, in: self.member.log)
+                } move: {
+                    try file.install(progress)
+                }
+            }
+        } catch {
+            try await DqliteNode.blocking { file.discard() }
+            throw error
+        }
+        try await DqliteNode.blocking { file.discard() }
+        try await self.catchUp(restored, after: progress.done)
+    }
+
+    /// Returns the checkpoint record for a file, if redo will give it the digest that its sender has named.
+    private func verify(_ file: FetchedFile, _ copy: Copy) async throws -> CheckpointProgress {
+        try await Self.polling.retry {
+            try self.engine.checkOpen()
+            return self.settledIndex >= copy.intent
+        }
+        var check = CopyCheck(self.key)
+        let count = try await DqliteNode.blocking { try PageFile(reading: file.path).size / PageFile.pageSize }
+        for first in stride(from: 1, through: count, by: Self.step / PageFile.pageSize) {
+            check = try await DqliteNode.blocking { [check] in
+                var check = check
+                let pages = try PageFile(reading: file.path)
+                for number in first...min(count, first + Self.step / PageFile.pageSize - 1) {
+                    guard let page = pages.page(number) else { throw SnapshotError(.disk, "cannot read \(file.path)") }
+                    check.add(page: page)
+                }
+                return check
+            }
+        }
+        try await self.forEachStep(after: copy.start, through: copy.intent) { entries in
+            for entry in entries { check.add(entry) }
+        }
+        // The pager compares the digest again, but only at an entry of this database.
+        guard copy.digest == 0 ? check.isBlank : check.digest == copy.digest,
+            copy.intent == copy.start || check.newestEntry == copy.intent
+        else { throw SnapshotError(.damaged, "the received copy does not match its digest") }
+        return CheckpointProgress(
+            intent: copy.intent, done: copy.start, needsFile: copy.digest != 0, digest: check.digest)
+    }
+
+    /// Applies the entries that the engine has skipped. After a few passes, the engine waits for the last one.
+    private func catchUp(_ database: RestoredDatabase, after start: LogIndex) async throws {
+        var (index, passes) = (start, 0)
+        defer { database.holdEntries(false) }
+        try await Self.polling.retry {
+            passes += 1
+            database.holdEntries(passes > 3)
+            let last = max(index, self.settledIndex)
+            try await self.forEachStep(after: index, through: last) { entries in
+                var rest = entries[...]
+                while !rest.isEmpty {
+                    rest = try await DqliteNode.blocking { [rest] in try self.apply(rest, to: database) }
+                }
+            }
+            index = last
+            return try database.finish(at: last)
+        }
+    }
+
+    /// Returns the entries from the first one that has to wait. Blocks on disk I/O.
+    private func apply(_ entries: ArraySlice<Entry>, to database: RestoredDatabase) throws -> ArraySlice<Entry> {
+        try entries.drop { entry in
+            try self.engine.checkOpen()
+            let obstacle = try database.attempt(entry)
+            obstacle?.wait()
+            return obstacle == nil
+        }
+    }
+
+    /// Reads entries in order. Those that the log has removed belong to other databases.
+    private func forEachStep(
+        after start: LogIndex, through last: LogIndex, _ body: ([Entry]) async throws -> Void
+    ) async throws {
+        let log = self.member.log
+        var next = start.next
+        while case let first = max(next, log.firstIndex), first <= last {
+            try Task.checkCancellation()
+            do {
+                let entries = try await DqliteNode.blocking {
+                    try log.entries(in: first...last, maximumSize: Self.step)
+                }
+                try await body(entries)
+                next = entries[entries.count - 1].index.next
+            } catch LogError.notInLog where first < log.firstIndex {
+                continue
+            }
+        }
+    }
+
+    /// Moves a copy aside that is intact but differs, because it may be the right one. Blocks on disk I/O.
+    private func keepIfDiffering() throws {
+        guard self.member.repairs.majority(for: self.key) != nil else { return }
+        let kept = try self.member.directory.keepDiffering(self.key)
+        self.member.repairs.setMajority(nil, for: self.key)
+        guard let kept else { return }
+        self.member.logger.warning(
+            "Kept the old copy of a database; compare it with a backup of the cluster",
+            metadata: ["dqlite.database": "\(self.key)", "file.path": "\(kept)"])
+    }
+}

@@ -1,0 +1,102 @@
+import DqliteRaft
+import Synchronization
+
+/// The damaged databases of a member, and the state of their other copies (rule 45).
+final class DatabaseRepairs: Sendable {
+    /// The number of databases that a member fetches at the same time, and the number that it sends.
+    static let maximumTransfers = 8
+    /// How long a member must report that it has no usable copy. Before that, it may only be starting or catching up.
+    private static let patience = Duration.seconds(2)
+
+    private struct Repair {
+        /// Whether the engine has reported damage since the repair last looked.
+        var isRenewed = false
+        /// The members without a usable copy, with the times of their first and their last such response.
+        var lacking: [NodeID: (first: ContinuousClock.Instant, last: ContinuousClock.Instant)] = [:]
+
+        var withoutCopy: Set<NodeID> {
+            Set(self.lacking.filter { $0.value.last - $0.value.first >= DatabaseRepairs.patience }.keys)
+        }
+    }
+
+    private struct State {
+        var repairs: [DatabaseKey: Repair] = [:]
+        /// For each copy that differs from most others and was not moved aside yet, the members that agree.
+        var majorities: [DatabaseKey: [UInt64]] = [:]
+        var disputed: Set<DatabaseKey> = []
+        var sending = 0
+    }
+
+    private let state = Mutex(State())
+    /// Contains an element for each fetch that may begin.
+    private let permits = AsyncStream.makeStream(of: Void.self)
+
+    init() { for _ in 0..<Self.maximumTransfers { self.permits.continuation.yield() } }
+
+    var isEmpty: Bool { self.state.withLock { $0.repairs.isEmpty } }
+
+    /// Records damage, and returns `true` if no repair of the database is running yet.
+    func begin(_ key: DatabaseKey) -> Bool {
+        self.state.withLock { $0.repairs.updateValue(Repair(isRenewed: $0.repairs[key] != nil), forKey: key) == nil }
+    }
+
+    /// Ends the repair of a database that is not damaged. Returns `false` if it may have been damaged again.
+    func end(_ key: DatabaseKey) -> Bool {
+        self.state.withLock { state in
+            let isRenewed = state.repairs[key]?.isRenewed == true
+            state.repairs[key] = isRenewed ? Repair() : nil
+            return !isRenewed
+        }
+    }
+
+    /// Runs `body` when fewer than ``maximumTransfers`` others are running.
+    func withPermit<Value>(_ body: () async throws -> Value) async throws -> Value {
+        guard await self.permits.stream.contains(where: { true }) else { throw CancellationError() }
+        defer { self.permits.continuation.yield() }
+        return try await body()
+    }
+
+    /// Returns `false` if too many databases are being sent. Otherwise, call ``endSending()`` later.
+    func beginSending() -> Bool {
+        self.state.withLock { state in
+            guard state.sending < Self.maximumTransfers else { return false }
+            state.sending += 1
+            return true
+        }
+    }
+
+    func endSending() { self.state.withLock { $0.sending -= 1 } }
+
+    // MARK: Other copies
+
+    /// Records whether a member has just responded that it has no usable copy.
+    func note(_ node: NodeID, lacks: Bool, _ key: DatabaseKey, now: ContinuousClock.Instant = .now) {
+        self.state.withLock { state in
+            let first = state.repairs[key]?.lacking[node]?.first ?? now
+            state.repairs[key]?.lacking[node] = lacks ? (first, now) : nil
+        }
+    }
+
+    /// Returns the members that are known to have no usable copy of a damaged database.
+    func membersWithoutCopy(of key: DatabaseKey) -> Set<NodeID> {
+        self.state.withLock { $0.repairs[key]?.withoutCopy ?? [] }
+    }
+
+    /// Returns the damaged databases of which a member has no usable copy, so that a snapshot cannot destroy one.
+    func databasesWithoutCopy(on node: NodeID) -> Set<DatabaseKey> {
+        self.state.withLock { Set($0.repairs.filter { $0.value.withoutCopy.contains(node) }.keys) }
+    }
+
+    /// Returns the members that agree if this node's copy differs from theirs, or `nil` if it does not.
+    func majority(for key: DatabaseKey) -> [UInt64]? { self.state.withLock { $0.majorities[key] } }
+
+    func setMajority(_ members: [UInt64]?, for key: DatabaseKey) {
+        self.state.withLock { $0.majorities[key] = members }
+    }
+
+    /// The databases whose copies differ, and for which no majority shares this node's copy.
+    var disputed: Set<DatabaseKey> {
+        get { self.state.withLock { $0.disputed } }
+        set { self.state.withLock { $0.disputed = newValue } }
+    }
+}

@@ -1,0 +1,125 @@
+import DqliteEngine
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+import Logging
+import NIOCore
+
+/// Repairs damaged databases one by one, while the node keeps its log, its vote, and its other databases (rule 45).
+extension Member {
+    /// The newest configuration in the log. After a snapshot, the engine opens before Raft has learned of it.
+    private var storedConfiguration: Configuration {
+        (try? self.log.status.configurations.last?.decoded()) ?? Configuration()
+    }
+
+    /// The other members that have copies of the databases.
+    private var otherCopies: [NodeID] {
+        self.storedConfiguration.servers.filter { $0.id != self.id && $0.role != .spare }.map(\.id)
+    }
+
+    /// Whether another node can take over or provide a copy if a database is damaged.
+    var hasOtherCopies: Bool {
+        self.hasOtherVoters || (self.storedConfiguration.version >= .databaseRepairs && !self.otherCopies.isEmpty)
+    }
+
+    /// Reports a damaged database, and begins its repair, or that of the whole node if the cluster is too old.
+    func found(_ problem: String, in key: DatabaseKey) {
+        let damage = Damage(problem: problem, isDifference: self.repairs.majority(for: key) != nil)
+        // A snapshot with a lost database can begin before the entry that has raised the version.
+        guard self.storedConfiguration.version >= .databaseRepairs || self.log.status.checkpoints[key]?.isLost == true
+        else { return self.found(damage) }
+        self.logger.log(damage, in: key)
+        guard self.repairs.begin(key) else { return }
+        self.state.change { $0.hasDamagedDatabases = true }
+        _ = self.tasks.start { [weak self] in await self?.repair(key) }
+    }
+
+    /// Runs until the database is not damaged anymore, or the task is canceled.
+    private func repair(_ key: DatabaseKey) async {
+        var reminder = ContinuousClock.now + .seconds(3)
+        // Only cancellation ends the loop with an error.
+        try? await Backoff(first: .milliseconds(50), longest: .seconds(2)).retry {
+            guard let engine = self.engines.engine else { return false }
+            guard let problem = engine.problem(of: key) else { return self.repairs.end(key) }
+            do {
+                let source = try await self.repairs.withPermit { try await self.attemptRepair(of: key, in: engine) }
+                self.logger.notice(
+                    "Repaired a database", metadata: ["dqlite.database": "\(key)", "dqlite.peer": "\(source)"])
+                return engine.problem(of: key) == nil && self.repairs.end(key)
+            } catch {
+                try Task.checkCancellation()
+                guard ContinuousClock.now >= reminder else { return false }
+                reminder = .now + .seconds(60)
+                self.logger.error(
+                    "Cannot repair a database yet; if no member has a good copy, see docs/damage.md",
+                    metadata: ["dqlite.database": "\(key)", "error": "\(problem); \(error)"])
+                return false
+            }
+        }
+        self.state.change { $0.hasDamagedDatabases = !self.repairs.isEmpty }
+    }
+
+    /// Asks each member once, and returns the one whose copy has repaired the database. That is this node itself if the
+    /// database was deleted.
+    private func attemptRepair(of key: DatabaseKey, in engine: Engine) async throws -> NodeID {
+        var repair = try await DatabaseRepair(of: key, in: engine, self)
+        if let deletion = engine.skippedDeletion(of: key) {
+            defer { engine.endWaitsForRepair(of: key) }
+            try await repair.beginAgain(atDeletion: deletion)
+            return self.id
+        }
+        let (others, majority) = (self.otherCopies.shuffled(), self.repairs.majority(for: key) ?? [])
+        var (reasons, silent) = ([String](), Set<NodeID>())
+        for node in others.filter({ majority.contains($0.rawValue) })
+            + others.filter({ !majority.contains($0.rawValue) })
+        {
+            do {
+                try await repair.fetch(from: node)
+                return node
+            } catch is DatabaseRepair.NoUsableCopy {
+                self.repairs.note(node, lacks: true, key)
+                reasons.append("node \(node) has no usable copy")
+            } catch {
+                self.repairs.note(node, lacks: false, key)
+                if (error as? SnapshotError)?.code == .connection { silent.insert(node) }
+                reasons.append("node \(node): \(error)")
+                // The failed attempt may have replaced the file.
+                repair = try await DatabaseRepair(of: key, in: engine, self)
+            }
+        }
+        let (lacking, voters) = (self.repairs.membersWithoutCopy(of: key), self.storedConfiguration.voters)
+        let isMajority = Quorum.isMajority(voters.count { $0 == self.id || lacking.contains($0) }, of: voters.count)
+        engine.setUnavailable(isMajority && lacking.union(silent).isSuperset(of: others), key)
+        // A single node waits for no copy, and its log is all that it has.
+        if !others.isEmpty, self.isLogAtLimit, try await repair.dropEntries() {
+            self.logger.warning(
+                "Log size limit reached; removing the entries that a damaged database lacks",
+                metadata: ["dqlite.database": "\(key)"])
+        }
+        throw SnapshotError(.peer, others.isEmpty ? "there is no other member" : reasons.joined(separator: "; "))
+    }
+
+    private var isLogAtLimit: Bool {
+        self.log.status.size > self.configuration.log.maximumLogSize || self.log.space.failure != nil
+    }
+
+    /// Transfers the leadership to a voter without damage whenever a repair takes longer than a second, so that clients
+    /// need not wait for it. Runs until the task is canceled.
+    func leaveLeadershipWhileDamaged() async throws {
+        @Sendable func isDue(_ state: MemberState) -> Bool { state.hasDamagedDatabases && state.leadership.isServing }
+        while try await self.state.wait(until: isDue) {
+            if try await self.state.wait(until: { !isDue($0) }, atMost: .seconds(1)) { continue }
+            let voters = self.driver.view.configuration.voters.filter { $0 != self.id }
+            let responses = await self.configuration.peers.askAll(
+                voters.compactMap(self.transport.address), VerifyRequest(), timeout: .seconds(1))
+            let intact = responses.values.compactMap { try? $0.get().copy }
+                .filter {
+                    $0.index > 0 && voters.contains(NodeID($0.serverID)) && $0.databases.allSatisfy(\.damage.isEmpty)
+                }
+            guard let successor = intact.max(by: { $0.index < $1.index }), isDue(self.state.current) else { continue }
+            // Each attempt pauses the writes to all databases, so wait before the next one.
+            try? await self.transferLeadership(to: NodeID(successor.serverID))
+            try await Task.sleep(for: .seconds(4))
+        }
+    }
+}

@@ -1,0 +1,83 @@
+import DqliteEngine
+import DqliteProtocol
+import DqliteRaft
+import DqliteWire
+import NIOCore
+import Synchronization
+
+/// Transfers one database between two members, with the messages of a snapshot (rule 45).
+extension Member {
+    /// Receives a member's copy of a database into a folder.
+    ///
+    /// - Throws: ``DatabaseRepair/NoUsableCopy`` if the copy starts too early, and ``SnapshotError`` otherwise.
+    func fetchDatabase(
+        _ key: DatabaseKey, from node: NodeID, into folder: DataDirectory, startingAtOrAfter oldest: LogIndex,
+        space: SpaceLedger
+    ) async throws -> SnapshotInstallation {
+        let reservation = Mutex<SpaceLedger.Reservation?>(nil)
+        defer { reservation.withLock { $0 = nil } }
+        let accept = { @Sendable (offer: SnapshotOffer, decision: EventLoopPromise<Void>) in
+            guard offer.metadata.index >= oldest else {
+                return decision.fail(SnapshotError(.rejected, "the log lacks the entries that follow the copy"))
+            }
+            do throws(SpaceLedger.Shortage) {
+                let reserved = try space.reserve(Int(clamping: min(offer.size, 1 << 48)))
+                reservation.withLock { $0 = reserved }
+                decision.succeed(())
+            } catch {
+                self.driver.append(.diskIsFull)
+                let text = "the copy needs \(error.needed) bytes of disk space, but \(error.available) are available"
+                decision.fail(SnapshotError(.disk, text))
+            }
+        }
+        var settings = SnapshotSettings()
+        settings.maximumDatabases = 1
+        let request = ByteBuffer(bytes: try FetchDatabase(name: key.name).dqliteBytes())
+        do {
+            guard let address = self.transport.address(of: node) else { throw ChannelError.operationUnsupported }
+            let channel = try await self.configuration.peerDialing(address, self.configuration.eventLoops.next()).get()
+            let received = channel.eventLoop.flatSubmit { self.greeter.greet(channel, expecting: node.rawValue) }
+                .flatMap { [settings] channel in
+                    let promise = channel.eventLoop.makePromise(of: SnapshotInstallation.self)
+                    let receiver = SnapshotReceiver(directory: folder, settings: settings, accept: accept) { result in
+                        promise.completeWith(result.mapError { $0 })
+                    }
+                    do { try channel.pipeline.syncOperations.addHandler(receiver) } catch { promise.fail(error) }
+                    channel.writeAndFlush(request, promise: nil)
+                    return promise.futureResult
+                }
+            return try await withTaskCancellationHandler {
+                try await received.get()
+            } onCancel: {
+                channel.close(promise: nil)
+            }
+        } catch let error as SnapshotError {
+            throw error.code == .rejected ? DatabaseRepair.NoUsableCopy() : error
+        } catch {
+            throw SnapshotError(.connection, "cannot connect: \(error)")
+        }
+    }
+
+    /// Returns the handler for a connection on which an admitted node asks for a database. Any node but a member
+    /// learns only that there is no copy for it.
+    func databaseSender(to node: NodeID) -> (any ChannelHandler)? {
+        FetchHandler { name throws(SnapshotError) in
+            guard let engine = self.engines.engine, !self.driver.awaitsComparison.load(ordering: .relaxed) else {
+                throw SnapshotError(.rejected, "the node is not ready")
+            }
+            guard self.repairs.beginSending() else { throw SnapshotError(.limit, "the node sends too many databases") }
+            do throws(EngineError) {
+                try Engine.checkFileName(name)
+                let key = DatabaseKey(name)
+                // The receiver of a disputed copy would agree with this node, and the two could outvote the right one.
+                let isMember = self.driver.view.configuration[node] != nil
+                return try engine.beginCopy(of: key, withholding: !isMember || self.repairs.disputed.contains(key))
+            } catch {
+                self.repairs.endSending()
+                throw SnapshotError(.engine, error.message)
+            }
+        } ended: {
+            self.repairs.endSending()
+        }
+    }
+}

@@ -1,0 +1,247 @@
+import DqliteClient
+import DqliteEngine
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+import DqliteTesting
+import Foundation
+import Logging
+import Synchronization
+import Testing
+
+@testable import DqliteNode
+
+/// A node replaces only its damaged databases, with the copy of any member (rule 45).
+@Suite(.serialized, .timeLimit(.minutes(4))) struct DatabaseRepairTests {
+    private static let sum = "SELECT sum(length(v)) FROM t"
+
+    @Test func eachNodeHasAnotherDamagedDatabase() async throws {
+        try await RepairCluster.with { cluster in
+            let names = ["test", "other", "third"]
+            try await cluster.run(RepairCluster.fill, on: "third")
+            let sum = try await cluster.run(Self.sum, on: "test")
+            try await Self.fillLog(of: cluster)
+            try await cluster.waitForFiles(names: names)
+            try await cluster.stop(1)
+            for (id, name) in zip(1...3, names) { try cluster.flip(name, on: UInt64(id)) }
+            try await cluster.nodes.start(1)
+            try await cluster.verify()
+            try await cluster.wait { cluster.logged("Repaired a database").count + cluster.logged("Moved").count >= 2 }
+            try #require(cluster.logged("Moved this node's data").isEmpty)
+            try await cluster.waitUntilHealthy()
+            for name in names { #expect(try await cluster.run(Self.sum, on: name) == sum) }
+            let repairs = cluster.log.events.withLock { $0.filter { $0.message == "Repaired a database" } }
+            #expect(repairs.compactMap { $0.metadata["dqlite.database"]?.description }.sorted() == names.sorted())
+            #expect(repairs.allSatisfy { $0.metadata["dqlite.peer"] != nil })
+        }
+    }
+
+    @Test func repairsLoseNoWriteOfABusyDatabase() async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.client.execute("CREATE TABLE busy (v); CREATE TABLE large (v)")
+            try await cluster.waitForFiles()
+            try await cluster.makeLeader(1)
+            let isDone = Watchers(false)
+            async let written: Int = { [client = cluster.client] in
+                var count = 0
+                while !isDone.current {
+                    try await client.execute("INSERT INTO busy VALUES (1)")
+                    count += 1
+                    // This batch has several parts.
+                    guard count.isMultiple(of: 20) else { continue }
+                    try await client.execute("REPLACE INTO large (rowid, v) VALUES (1, randomblob(2500000))")
+                }
+                return count
+            }()
+            for (round, id) in ([2, 1, 3, 1, 2, 1] as [UInt64]).enumerated() {
+                try cluster.flip("test", on: id)
+                try await cluster.verify()
+                try await cluster.wait { cluster.logged("Repaired a database").count > round }
+            }
+            isDone.change { $0 = true }
+            let count = try await written
+            #expect(try await cluster.run("SELECT count(*) FROM busy", on: "test") == count)
+            try await cluster.waitUntilHealthy()
+            #expect(cluster.logged("A file is damaged").count == 6 && cluster.logged("Cannot repair").isEmpty)
+        }
+    }
+
+    @Test func databasesWithoutGoodCopyCanBeReplacedAndDeleted() async throws {
+        try await RepairCluster.with { cluster in
+            let backup = cluster.directory(1) + ".backup"
+            try await cluster.run(RepairCluster.fill, on: "third")
+            try await cluster.waitForFiles()
+            let leader = try await cluster.nodes.leader()
+            try await #require(cluster.nodes.node(leader)).backup(database: "test", to: backup)
+            try await Self.damageAllCopies(of: ["test", "other"], in: cluster)
+            for name in ["test", "other"] {
+                let error = await #expect(throws: DqliteError.self) { try await cluster.run(Self.sum, on: name) }
+                #expect("\(String(describing: error))".contains("no member that responds has a good copy"))
+            }
+            try await cluster.run("DELETE FROM t", on: "third")
+            let members = ["--members", cluster.addresses.joined(separator: ",")]
+            let imported = try await Tool.run(["import"] + members + ["--replace", "test", backup])
+            #expect(imported.status == 0, "\(imported.output)")
+            try await cluster.client.deleteDatabase(named: "other")
+            #expect(try await cluster.client.value("SELECT count(*) FROM t", as: Int.self) == 2000)
+            #expect(try await cluster.client.databaseNames() == ["test", "third"])
+            try await cluster.waitUntilHealthy()
+            for id: UInt64 in 1...3 { await cluster.nodes.stop(id) }
+            cluster.log.events.withLock { $0 = [] }
+            for id: UInt64 in 1...3 { try await cluster.nodes.start(id) }
+            try await cluster.waitUntilHealthy()
+            #expect(cluster.logged("A file is damaged").isEmpty)
+        }
+    }
+
+    @Test func databaseWithoutGoodCopyBlocksNeitherLogNorSnapshots() async throws {
+        try await RepairCluster.with { cluster in
+            // The files lack this write, so the log has its only copy.
+            for id: UInt64 in 1...3 {
+                try await cluster.stop(id)
+                try await cluster.nodes.start(id) { $0.storage.checkpointIdleLimit = .seconds(600) }
+            }
+            try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1501")
+            try await cluster.run("UPDATE t SET v = 'paid' WHERE id = 1501", on: "other")
+            try await cluster.nodes.waitUntilEqual()
+            try await Self.damageAllCopies(of: ["test", "other"], in: cluster)
+            try await Self.fillLog(of: cluster)
+            for id: UInt64 in 1...3 {
+                let log = try #require(cluster.nodes.node(id)?.member.withLock { $0 }).log
+                try await cluster.wait { log.status.checkpoints.values.count(where: \.isLost) == 2 }
+            }
+            try await cluster.run("UPDATE t SET v = randomblob(65000)", on: "large")
+            for id: UInt64 in 1...3 {
+                let log = try #require(cluster.nodes.node(id)?.member.withLock { $0 }).log
+                try await cluster.wait { log.status.size <= 128 << 20 && log.firstIndex > LogIndex(1) }
+            }
+
+            // Even an intact file is outdated now.
+            try await cluster.makeLeader(1)
+            await cluster.nodes.stop(2)
+            try cluster.flip("test", on: 2)
+            try await cluster.nodes.start(2)
+            try await cluster.nodes.wipe(3)
+            try await cluster.wait { !cluster.logged("Installed a snapshot").isEmpty }
+            try await cluster.nodes.waitUntilEqual()
+            #expect(try await cluster.verify().count { $0.contains("databases/test is damaged") } == 3)
+            #expect(cluster.logged("Repaired a database").isEmpty)
+            for name in ["test", "other"] { try await cluster.client.deleteDatabase(named: name) }
+            try await cluster.waitUntilHealthy()
+        }
+    }
+
+    @Test func snapshotDoesNotDestroyTheLastGoodCopy() async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.stop(3)
+            try await Self.fillLog(of: cluster)
+            for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
+            try await cluster.verify()
+            try await cluster.nodes.start(3)
+            try await cluster.waitUntilHealthy()
+            #expect(!cluster.logged("Installed a snapshot").isEmpty)
+            #expect(try await cluster.run("SELECT count(*) FROM t WHERE v LIKE '% owes 100 %'", on: "test") == 2000)
+        }
+    }
+
+    @Test func onlyMembersCanFetchADatabase() async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.waitForFiles()
+            try await cluster.makeLeader(1)
+            let member = try #require(cluster.nodes.node(3)?.member.withLock { $0 })
+            let (key, space) = (DatabaseKey("test"), try #require(member.engines.engine).space)
+            func fetchedSize() async throws -> Int {
+                let file = try FetchedFile(of: key, in: member.directory)
+                _ = try await member.fetchDatabase(
+                    key, from: NodeID(1), into: file.folder, startingAtOrAfter: .zero, space: space)
+                return try Data(contentsOf: URL(filePath: file.path)).count
+            }
+            #expect(try await fetchedSize() > 100_000)
+            let leader = try #require(cluster.nodes.node(1)?.member.withLock { $0 })
+            cluster.nodes.disconnect(3)
+            try await withCheckedThrowingContinuation { continuation in
+                leader.driver.change(.member(.remove(NodeID(3)))) { continuation.resume(with: $0) }
+            }
+            cluster.nodes.reconnect(3)
+            #expect(try await fetchedSize() == 4096)
+        }
+    }
+
+    /// A crash can come after the file is received, after its record is saved, or after it is moved.
+    @Test(arguments: 0...2) func interruptedReplacementLeavesOneWholeState(steps: Int) async throws {
+        try await withTemporaryDirectoryAsync { path in
+            try await withNode(in: path) { node in _ = try await node.opened { try await $0.exec(RepairCluster.fill) } }
+            do {
+                let (directory, log) = (try DataDirectory(path: path), try Log(directory: path + "/log"))
+                defer { log.close() }
+                let file = try FetchedFile(of: DatabaseKey("test"), in: directory)
+                try file.createBlank()
+                var check = CopyCheck(file.key)
+                check.add(page: DatabaseFile.blankPage)
+                let progress = CheckpointProgress(intent: log.lastIndex, done: log.lastIndex, digest: check.digest)
+                if steps >= 1 { try file.commit(progress, in: log) }
+                if steps >= 2 { try file.install(progress) }
+            }
+            try await withNode(in: path) { node in
+                let problems = try await ClusterVerification(members: ["\(node.address)"]).problems
+                #expect(problems == [])
+            }
+            let tables = try PlainSQLite.rows(in: path + "/databases/test", "SELECT count(*) FROM sqlite_schema")
+            #expect(tables == [steps == 0 ? "1" : "0"] && !FileManager.default.fileExists(atPath: path + "/fetched"))
+        }
+    }
+
+    /// The entries grow the database in parts, and shrink it again. A copy can have pages from before and after them.
+    @Test func checkComputesTheDigestThatRedoWillReach() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            let (key, url) = (DatabaseKey("test"), URL(filePath: path + "/databases/test"))
+            var states: [(file: [UInt8], progress: CheckpointProgress)] = []
+            let changes = [
+                RepairCluster.fill, "CREATE TABLE u AS SELECT randomblob(3000000)", "DROP TABLE u; VACUUM",
+            ]
+            for sql in changes {
+                try await withNode(in: path) { node in _ = try await node.opened { try await $0.exec(sql) } }
+                let log = try Log(directory: path + "/log")
+                defer { log.close() }
+                states.append((Array(try Data(contentsOf: url)), try #require(log.status.checkpoints[key])))
+            }
+            let log = try Log(directory: path + "/log")
+            defer { log.close() }
+            func digest(of file: [UInt8], through last: Int) throws -> UInt64 {
+                var check = CopyCheck(key)
+                for start in stride(from: 0, to: file.count, by: 4096) {
+                    check.add(page: Array(file[start..<start + 4096]))
+                }
+                try log.forEachEntry(through: states[last].progress.done) { entry in
+                    if entry.index > states[0].progress.done { check.add(entry) }
+                }
+                return check.digest
+            }
+            for last in states.indices {
+                for state in states[...last] {
+                    #expect(try digest(of: state.file, through: last) == states[last].progress.digest)
+                }
+            }
+            states[0].file[20000] ^= 1
+            #expect(try digest(of: states[0].file, through: 1) != states[1].progress.digest)
+        }
+    }
+
+    private static func damageAllCopies(of names: [String], in cluster: RepairCluster) async throws {
+        for id: UInt64 in 1...3 {
+            for name in names { try cluster.flip(name, on: id) }
+        }
+        try await cluster.verify()
+    }
+
+    /// Writes more than the log may keep, to another database.
+    private static func fillLog(of cluster: RepairCluster) async throws {
+        try await cluster.run(
+            """
+            CREATE TABLE t (v);
+            WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 320)
+            INSERT INTO t SELECT zeroblob(65000) FROM c
+            """, on: "large")
+        for _ in 0..<7 { try await cluster.run("UPDATE t SET v = randomblob(65000)", on: "large") }
+    }
+}
