@@ -113,8 +113,6 @@ public struct EngineConfiguration: Sendable {
     public var partSize: Int = 65_536
     /// The largest PRAGMA cache_size that a session may set, in bytes.
     public var maximumCacheSize: Int = 64 << 20
-    /// The maximum size of a database that can be dumped, in bytes. The dump is built in memory.
-    public var maximumDumpSize: Int = 512 << 20
     /// How long ``Engine/close(because:)`` waits for running work to end.
     public var closeTimeout: Duration = .seconds(10)
 

@@ -146,7 +146,7 @@ import Testing
             try session.exec(sql)
             let index = LogIndex(UInt64(leader.log.now.entries.count))
             digests[index] = leader.engine.digests(at: index)
-            let file = try leader.dump("test").get().files[0].content
+            let file = try leader.dump("test").get()
             let checksums = stride(from: 0, to: file.count, by: 4096).map { (offset: Int) -> UInt32 in
                 let number = UInt32(offset / 4096) + 1
                 return file[offset..<offset + 4096].withUnsafeBytes { PageChecksums.checksum(of: $0, number: number) }

@@ -50,7 +50,7 @@ struct EngineDatabaseTests {
         let path = engine.directory + ".db"
         defer { try? FileManager.default.removeItem(atPath: path) }
         try engine.session("what?").exec("CREATE TABLE old (a)")
-        try Data(engine.dump("what?").get().files[0].content).write(to: URL(filePath: path))
+        try Data(engine.dump("what?").get()).write(to: URL(filePath: path))
         let imported = Promise<Result<Void, EngineError>>()
         engine.engine.importDatabase(name, from: path, replacing: false, interruption: .init()) { imported.fulfil($0) }
         try imported.wait().get()
@@ -143,7 +143,7 @@ struct EngineDatabaseTests {
 
     @Test("SQLite can open a dumped database, which contains only committed data")
     func dump() throws {
-        let engine = try TestEngine { $0.maximumDumpSize = 1 << 20 }
+        let engine = try TestEngine()
         guard case .failure(let unknown) = engine.dump("test") else {
             Issue.record("a missing database was dumped")
             return
@@ -152,25 +152,17 @@ struct EngineDatabaseTests {
         let session = try engine.session()
         try session.exec("CREATE TABLE t (a); INSERT INTO t VALUES (1)")
         try session.exec("BEGIN IMMEDIATE; INSERT INTO t VALUES (2)")
-        let files = try engine.dump("test").get().files
-        #expect(files.map(\.name) == ["test", "test-wal"])
-        #expect(files[1].content == [])
-        #expect(files[0].content.count % 4096 == 0)
+        let content = try engine.dump("test").get()
+        #expect(content.count % 4096 == 0)
         try session.exec("COMMIT")
         let copy = try TestEngine()
-        try Data(files[0].content).write(to: URL(fileURLWithPath: "\(copy.directory)/copy"))
+        try Data(content).write(to: URL(fileURLWithPath: "\(copy.directory)/copy"))
         // As after an import, the log must know the file.
         copy.engine.state.withLock { $0.checkpoints[DatabaseKey("copy")] = CheckpointProgress(needsFile: true) }
         #expect(try copy.session("copy").query("SELECT a FROM t").rows == [[.integer(1)]])
-        try session.exec("INSERT INTO t VALUES (zeroblob(2000000))")
-        guard case .failure(let tooBig) = engine.dump("test") else {
-            Issue.record("a dump above the size limit succeeded")
-            return
-        }
-        #expect(tooBig.code == 18)
     }
 
-    @Test("a copy has the same content as a dump, and does not change later")
+    @Test("a copy can be read in pieces, and does not change later")
     func copy() throws {
         let engine = try TestEngine { $0.checkpointPages = 16 }
         let session = try engine.session()
@@ -178,7 +170,7 @@ struct EngineDatabaseTests {
         let copied = Promise<Result<DatabaseCopy, EngineError>>()
         engine.engine.copy(database: "test") { copied.fulfil($0) }
         let copy = try copied.wait().get()
-        let content = try engine.dump("test").get().files[0].content
+        let content = try engine.dump("test").get()
         try session.exec("UPDATE t SET a = randomblob(400000)")
         #expect(copy.size == content.count)
         var bytes: [UInt8] = []

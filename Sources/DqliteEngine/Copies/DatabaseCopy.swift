@@ -38,21 +38,6 @@ public final class DatabaseCopy: Sendable {
 
     deinit { close(self.descriptor) }
 
-    /// Copies the pages into memory.
-    static func bytes(of database: Database, maximumSize: Int) throws(EngineError) -> [UInt8] {
-        let snapshot = try Snapshot(of: database)
-        guard snapshot.size <= maximumSize else {
-            throw EngineError(
-                code: FailureCode.tooBig,
-                message: "the database has \(snapshot.size) bytes; copies in memory are limited to \(maximumSize) bytes"
-            )
-        }
-        var content: [UInt8] = []
-        content.reserveCapacity(snapshot.size)
-        try snapshot.read { content += $0 }
-        return content
-    }
-
     /// Reads `count` bytes, or fewer at the end of the file. `completion` is called on a thread of the engine, or on
     /// the calling thread if the engine is closed and the read therefore fails.
     public func read(

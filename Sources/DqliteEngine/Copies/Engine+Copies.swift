@@ -1,4 +1,4 @@
-public import DqliteProtocol
+internal import DqliteProtocol
 internal import DqliteRaft
 
 /// Copies, imports, and deletes whole databases.
@@ -60,31 +60,6 @@ extension Engine {
     public func copy(
         database text: String, completion: @escaping @Sendable (Result<DatabaseCopy, EngineError>) -> Void
     ) {
-        self.read(text, completion) { database throws(EngineError) in
-            try DatabaseCopy(of: database, in: self.directory, pool: self.pool)
-        }
-    }
-
-    /// Copies a database with all its committed changes into memory. The response also contains an empty file with the
-    /// name of the WAL.
-    ///
-    /// Fails with `FailureCode.databaseNotFound` (1002) if the database does not exist, and with SQLITE_TOOBIG (18) if
-    /// it is larger than ``EngineConfiguration/maximumDumpSize``. `completion` is called on a thread of the engine.
-    public func dump(
-        database text: String, completion: @escaping @Sendable (Result<FilesResponse, EngineError>) -> Void
-    ) {
-        self.read(text, completion) { database throws(EngineError) in
-            let content = try DatabaseCopy.bytes(of: database, maximumSize: self.configuration.maximumDumpSize)
-            let name = database.name
-            return FilesResponse(files: [File(name: name, content: content), File(name: name + "-wal", content: [])])
-        }
-    }
-
-    /// Runs `body` with an existing database on a pool thread.
-    private func read<Value: Sendable>(
-        _ text: String, _ completion: @escaping @Sendable (Result<Value, EngineError>) -> Void,
-        _ body: @escaping @Sendable (Database) throws(EngineError) -> Value
-    ) {
         let database: Database
         do throws(EngineError) {
             database = try self.beginUse(of: DatabaseKey(try DatabaseName(text).file))
@@ -93,8 +68,9 @@ extension Engine {
             return
         }
         let job = DatabaseJob {
-            let result: Result<Value, EngineError>
-            do throws(EngineError) { result = .success(try body(database)) } catch { result = .failure(error) }
+            let result = Result { () throws(EngineError) in
+                try DatabaseCopy(of: database, in: self.directory, pool: self.pool)
+            }
             self.endUse(of: database)
             completion(result)
         }

@@ -67,9 +67,15 @@ final class TestEngine: Sendable {
         return result.wait()
     }
 
-    func dump(_ name: String) -> Result<FilesResponse, EngineError> {
-        let sink = Promise<Result<FilesResponse, EngineError>>()
-        self.engine.dump(database: name) { sink.fulfil($0) }
+    /// Returns the content of a copy of a database.
+    func dump(_ name: String) -> Result<[UInt8], EngineError> {
+        let sink = Promise<Result<[UInt8], EngineError>>()
+        self.engine.copy(database: name) { result in
+            switch result {
+            case .success(let copy): copy.read(at: 0, count: copy.size) { sink.fulfil($0) }
+            case .failure(let error): sink.fulfil(.failure(error))
+            }
+        }
         return sink.wait()
     }
 }

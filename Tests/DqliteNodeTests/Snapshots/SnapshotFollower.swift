@@ -188,12 +188,18 @@ extension Engine {
     /// Returns the database file that a dump request produces.
     func dumped(_ database: String) throws -> [UInt8] {
         let done = DispatchSemaphore(value: 0)
-        let result = Mutex<Result<FilesResponse, EngineError>?>(nil)
-        self.dump(database: database) { files in
-            result.withLock { $0 = files }
+        let result = Mutex<Result<[UInt8], EngineError>?>(nil)
+        @Sendable func finish(_ content: Result<[UInt8], EngineError>) {
+            result.withLock { $0 = content }
             done.signal()
         }
+        self.copy(database: database) { copied in
+            switch copied {
+            case .success(let copy): copy.read(at: 0, count: copy.size, completion: finish)
+            case .failure(let error): finish(.failure(error))
+            }
+        }
         done.wait()
-        return try result.withLock { try $0!.get().files[0].content }
+        return try result.withLock { try $0!.get() }
     }
 }

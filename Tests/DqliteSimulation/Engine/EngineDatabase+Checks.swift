@@ -38,11 +38,16 @@ extension EngineDatabase {
         guard let engine = self.engine else { return nil }
         var content: [UInt8]?
         let box = Box()
-        engine.dump(database: name) { box.result = $0 }
+        engine.copy(database: name) { result in
+            switch result {
+            case .success(let copy): copy.read(at: 0, count: copy.size) { box.result = $0 }
+            case .failure(let error): box.result = .failure(error)
+            }
+        }
         while box.result == nil, let job = engine.takeJob(.readers) { job() }
         if box.result == nil { engine.ring() }
         switch box.result {
-        case .success(let response): content = response.files[0].content
+        case .success(let bytes): content = bytes
         case .failure(let error) where error.code == FailureCode.databaseNotFound: content = []
         case .failure where self.host.isDamaged && !engine.damage.isEmpty: break
         case .failure(let error): self.cluster.checks.report("node \(self.number) cannot read \(name): \(error)")
@@ -53,7 +58,7 @@ extension EngineDatabase {
 
     /// `@unchecked Sendable`: A simulation runs one event at a time.
     private final class Box: @unchecked Sendable {
-        var result: Result<FilesResponse, EngineError>?
+        var result: Result<[UInt8], EngineError>?
     }
 
     func difference(at committed: LogIndex) -> String? {
