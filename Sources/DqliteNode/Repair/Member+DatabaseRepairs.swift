@@ -119,7 +119,7 @@ extension Member {
             guard let successor = intact.max(by: { $0.index < $1.index }), isDue(self.state.current) else { continue }
             // Each attempt pauses the writes to all databases, so wait before the next one.
             try? await self.transferLeadership(to: NodeID(successor.serverID))
-            try await Task.sleep(for: .seconds(4))
+            try await self.state.wait(until: { !$0.hasDamagedDatabases }, atMost: .seconds(4))
         }
     }
 }

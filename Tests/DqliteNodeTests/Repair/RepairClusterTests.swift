@@ -107,6 +107,8 @@ import Testing
                 "SELECT substr(v, 1, 13) FROM t WHERE id = 1500", as: String.self)
             #expect(value == "1500 owes 100")
             try await cluster.waitForRepair()
+            // A quick repair of one database leaves the member and the leadership as they are.
+            guard version < .databaseRepairs else { return }
             // The stream outlives the repair.
             _ = await changes.next()
             try await cluster.makeLeader(3)
