@@ -24,12 +24,19 @@ extension SimulatedCluster {
         return nil
     }
 
+    var repairsSingleDatabases: Bool {
+        get async { (try? await self.administration.status().version) ?? 0 >= 4 }
+    }
+
     func riskData(_ random: inout SeededRandom, until end: Duration) async throws {
         guard try await self.flaw() == nil, let status = try? await self.administration.status() else { return }
-        for number in Self.numbers { self.machines[number]!.mayRaiseAlarm = false }
+        for number in Self.numbers {
+            self.machines[number]!.mayRaiseAlarm = false
+            self.machines[number]!.mayReplaceData = status.version ?? 0 < 4
+        }
         self.guardedDatabases = []
         let voters = status.members.filter { $0.role == .voter }.map { Int($0.id) }.shuffled(using: &random)
-        switch random.below(8) {
+        switch random.below(9) {
         case 0..<3: try await self.changeMembers(random.pick(Array(SimulationPlan.guests)), voters: voters)
         case 3:
             let number = random.pick(self.wanted)
@@ -44,6 +51,14 @@ extension SimulatedCluster {
                 (.identity, [.changed, .deleted]), (.segment, [.deleted]),
             ])
             self.damage(random.pick(self.wanted), Damage(way: random.pick(ways), file: file, seed: random.next()))
+        case 6...7 where status.version ?? 0 >= 4:
+            self.count(.damageOnAllNodes)
+            // Each database keeps its good copy on another node.
+            for name in self.lastingDatabases.shuffled(using: &random).prefix(3) {
+                for number in self.wanted.shuffled(using: &random).dropFirst(1 + random.below(2)) {
+                    self.damage(number, Damage(way: .changed, file: .database, seed: random.next()), name)
+                }
+            }
         default:
             self.count(.damageOnSeveralNodes)
             for number in voters.dropFirst() {
@@ -59,6 +74,7 @@ extension SimulatedCluster {
         guard let description = try? change.apply() else { return }
         self.trace("node \(number) is damaged: \(description)")
         self.machines[number]!.mayRaiseAlarm = true
+        if damage.file == .identity || damage.file == .segment { self.machines[number]!.mayReplaceData = true }
         self.losses += 1
         for name in description.split(separator: " ") where name.hasPrefix("/databases/") {
             if let file = inode(at: path + name) { self.spoiledFiles.insert(file) }

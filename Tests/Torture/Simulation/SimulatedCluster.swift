@@ -21,6 +21,8 @@ actor SimulatedCluster {
         var isStopping = false
         /// Whether its files may be damaged.
         var mayRaiseAlarm = false
+        /// Whether its damage may need more than the repair of single databases.
+        var mayReplaceData = true
         /// The journals of the clients in its processes, and whether the last one belongs to the current process.
         var journals: [String] = []
         var hasClients = false
@@ -221,6 +223,8 @@ actor SimulatedCluster {
             for situation in Situation.allCases where situation.message.map({ strstr(String(line), $0) }) ?? nil != nil
             {
                 self.count(situation)
+                guard situation == .replacedData, !machine.mayReplaceData else { continue }
+                self.report(.lost, "node \(number) has given up all its data because of a database")
             }
         }
         guard !machine.mayRaiseAlarm, let alarm = DamageAlarms.lines(in: text).first else { return }

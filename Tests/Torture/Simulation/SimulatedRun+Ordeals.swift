@@ -15,7 +15,7 @@ extension SimulatedRun {
         let nodes = await self.cluster.wanted.shuffled(using: &random)
         let (damages, seed) = (random.once(in: 2), random.next())
         try await self.cluster.withLastingFault(on: nodes[0], &random) {
-            let size = self.cluster.plan.tenantSize * 2
+            let size = 7 << 20
             _ = try? await client.database(named: "large.db").execute(Self.filling(size))
             if damages {
                 await self.cluster.damage(
@@ -23,10 +23,35 @@ extension SimulatedRun {
                 _ = try await self.cluster.verify()
             }
             await pause(.seconds(5))
+            try await self.requireObservers(on: Array(nodes.dropFirst()), client)
             await self.cluster.restartLeader(unless: nodes[0])
             await self.requireWrite(client, "one faulty node stops the others")
-            try await self.requireObservers(on: Array(nodes.dropFirst()), client)
         }
+    }
+
+    /// No node has a good copy of one database. Only that one may fail, until it is replaced or deleted (rule 45).
+    func surviveLossOfDatabase(_ client: DqliteClient, _ random: inout SeededRandom) async throws {
+        let (name, seed) = ("doomed.db", random.next())
+        await self.require("a database cannot be created") {
+            try await client.database(named: name).execute(Self.filling(200_000))
+        }
+        // The longest time until a checkpoint.
+        await pause(.seconds(35))
+        for number in await self.cluster.wanted {
+            await self.cluster.damage(number, Damage(way: .changed, file: .database, seed: seed), name)
+        }
+        _ = try await self.cluster.verify()
+        await pause(random.duration(upTo: .seconds(20)))
+        if random.once(in: 2) { await self.cluster.restartLeader(unless: 0) }
+        await self.requireWrite(client, "a lost database stops the others")
+        let (file, deletes) = (self.cluster.directory + "/replacement", random.once(in: 2))
+        try Data().write(to: URL(filePath: file))
+        try runSQLite("CREATE TABLE item (a)", in: file)
+        await self.require("a lost database cannot be \(deletes ? "deleted" : "replaced")", within: .seconds(60)) {
+            if deletes { return try await client.deleteDatabase(named: name) }
+            try await client.importDatabase(named: name, from: file, replacing: true)
+        }
+        await self.cluster.count(.lostDatabase)
     }
 
     private static func filling(_ size: Int) -> DqliteQuery {

@@ -87,6 +87,10 @@ struct SimulatedRun: Sendable {
             try await self.surviveFullDisks(client, &random)
             await self.requireRecovery()
         }
+        if random.once(in: 4), await self.cluster.repairsSingleDatabases {
+            try await self.surviveLossOfDatabase(client, &random)
+            await self.requireRecovery()
+        }
         if random.once(in: 6) { try await self.surviveLossOfOthers(client, &random) }
     }
 

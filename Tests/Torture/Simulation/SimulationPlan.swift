@@ -36,14 +36,16 @@ struct SimulationPlan: Sendable {
         self.lanes = Lane.allCases.filter { _ in random.chance(60) }
         self.calm = .seconds(random.pick([2, 8, 25]))
         self.pace = random.pick([60, 150, 400])
-        self.firstVersion = random.pick([nil, nil, nil, 3, 2])
+        self.firstVersion = random.pick([nil, nil, nil, 3, 3, 2])
         self.tenantSize = random.pick([100_000, 1_000_000, 6_000_000])
         self.logSize = random.pick([3, 3, 16]) << 20
         self.delay = .microseconds(random.pick([100, 1000, 10_000]))
         self.syncTime = .microseconds(random.pick([200, 3000, 30_000]))
+        // With large segments, a full disk stops the databases before the log.
+        let (segmentSize, memory) = random.pick([(1, 4), (1, 16), (1, 256), (16, 4)])
         self.settings = [
-            "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=1MiB",
-            "MEMORY_LIMIT=\(random.pick([4, 16, 256]))MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
+            "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=\(segmentSize)MiB",
+            "MEMORY_LIMIT=\(memory)MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
             "CHECKPOINT_IDLE_LIMIT=\(random.pick([1, 5, 30]))s", "LEASES=\(random.pick(["yes", "yes", "no"]))",
             "REPLACEMENT_DELAY=\(random.pick([3, 10, 60]))s", "UPGRADE_DELAY=2s",
         ].map { "DQLITE_" + $0 }

@@ -3,19 +3,21 @@ enum Situation: String, CaseIterable, Sendable {
     // The run itself counts these.
     case ambush, lostUnsyncedData, powerFailureOfAll, checkedDisks, importedTenant, deletedTenant, vacuumedTenant,
         checkedBackup
-    case damageOnSeveralNodes, lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
+    case damageOnSeveralNodes, damageOnAllNodes, lostDatabase
+    case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
     case droppedFromLog, fullLog, failedCheckpoint, postponedEntry, stalledLeader, timedOutCommit
-    case replacedData, returnedVote
+    case repairedDatabase, replacedData, returnedVote
 
     /// A part of the message with which a node reports the situation.
     var message: String? {
         switch self {
         case .ambush, .lostUnsyncedData, .powerFailureOfAll, .checkedDisks, .importedTenant, .deletedTenant,
             .vacuumedTenant,
-            .checkedBackup, .damageOnSeveralNodes, .lastingFault, .fullDisksOfAll, .lossOfOtherDisks, .unknownOutcome:
+            .checkedBackup, .damageOnSeveralNodes, .damageOnAllNodes, .lostDatabase, .lastingFault, .fullDisksOfAll,
+            .lossOfOtherDisks, .unknownOutcome:
             nil
         case .tornLog: "Removed an incomplete write"
         case .joined: "A member has joined"
@@ -31,6 +33,7 @@ enum Situation: String, CaseIterable, Sendable {
         case .postponedEntry: "cannot apply a committed entry"
         case .stalledLeader: "the disk of this node makes no progress"
         case .timedOutCommit: "not committed in time"
+        case .repairedDatabase: "Repaired a database"
         case .replacedData: "Moved this node's data aside"
         case .returnedVote: "has caught up and votes again"
         }
