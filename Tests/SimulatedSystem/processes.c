@@ -98,7 +98,7 @@ static void create_world(uint64_t seed) {
     map_world(WORLD_FILE);
     world->random = seed;
     world->now = 1000 * SECOND;
-    world->machines[0].process = getpid();
+    world->machines[0].process = REAL(getpid)();
     world->running = add_thread(0);
     // Switches between threads are several times as fast on one processor.
     cpu_set_t processors;
@@ -135,6 +135,8 @@ bool is_simulated(void) {
     await_turn();
     return true;
 }
+
+EXPORT pid_t getpid(void) { return is_simulated() ? 100 + self->machine : REAL(getpid)(); }
 
 // Chooses the machine for the next process that the calling thread starts, and turns it on.
 EXPORT void simulated_use_machine(int machine, const char *disk) {

@@ -30,7 +30,7 @@ static void end_thread(void *value) {
     }
     handles[self - world->threads] = 0;
     wake(handles, INT_MAX);
-    world->ending_process = getpid();
+    world->ending_process = REAL(getpid)();
     world->ending_thread = gettid();
     self->exists = false;
     self = NULL;

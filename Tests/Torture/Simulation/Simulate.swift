@@ -74,23 +74,28 @@ struct Simulate: ParsableCommand {
     }
 
     private func run(_ seed: UInt64, defect: String?) throws -> SeedResult {
-        // The paths of all runs have the same length, so that their processes use the same addresses.
+        // The path has an effect on the run, so it changes only if the seed is running already, or was kept.
         let parent = FileManager.default.isWritableFile(atPath: "/dev/shm") ? "/dev/shm" : "/tmp"
-        let directory = "\(parent)/dqlite-\(UUID().uuidString)"
-        try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: false)
+        var directory = "\(parent)/dqlite-seed-\(seed)"
+        while mkdir(directory, 0o700) != 0 {
+            guard errno == EEXIST else { throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO) }
+            printLine("warning: \(directory) exists, so this run may differ from others; remove that folder")
+            directory += "+"
+        }
         defer {
             if self.torture.keep { printLine("The files are in \(directory)") }
             if !self.torture.keep { try? FileManager.default.removeItem(atPath: directory) }
         }
         let process = Process()
         process.executableURL = URL(filePath: Programs.current.torture)
-        process.arguments = ["simulated-seed", "\(seed)", directory, self.trace ? "1" : "0", "\(self.duration ?? 0)"]
+        process.arguments = ["simulated-seed", "\(seed)", directory, "\(self.duration ?? 0)"]
         // Swift's handler for crashes would wait for threads that never get a turn.
         var variables = ["LD_PRELOAD": self.library, "SIMULATED_SEED": "\(seed)", "SWIFT_BACKTRACE": "enable=no"]
         variables["DQLITE_PLANTED_DEFECT"] = defect
         process.environment = variables
         try process.run()
         process.waitUntilExit()
+        if self.trace { printLine(try String(contentsOfFile: directory + "/trace", encoding: .utf8)) }
         return SeedResult.saved(in: directory)
             ?? SeedResult(violation: "the run ended with status \(process.terminationStatus)")
     }
@@ -102,13 +107,12 @@ struct SimulatedSeed: AsyncParsableCommand {
 
     @Argument var seed: UInt64
     @Argument var directory: String
-    @Argument var traces: Int
     @Argument var duration: Int
 
     func run() async throws {
         let duration = self.duration == 0 ? nil : Duration.seconds(self.duration)
         try await SimulatedRun(
-            seed: self.seed, duration: duration, directory: self.directory, isTraced: self.traces != 0
+            seed: self.seed, duration: duration, directory: self.directory
         ).perform()
     }
 }

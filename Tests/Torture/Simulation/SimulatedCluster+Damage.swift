@@ -79,7 +79,10 @@ extension SimulatedCluster {
         for name in description.split(separator: " ") where name.hasPrefix("/databases/") {
             if let file = inode(at: path + name) { self.spoiledFiles.insert(file) }
         }
-        self.guardedDatabases = self.lastingDatabases.filter(self.hasGoodCopy)
+        // Until its first checkpoint, a node has a good copy without a file.
+        self.guardedDatabases = self.lastingDatabases.filter(self.hasGoodCopy).filter { name in
+            self.wanted.allSatisfy { inode(at: "\(self.machines[$0]!.disk.path)/data/databases/\(name)") != nil }
+        }
     }
 
     private func hasGoodCopy(of name: String) -> Bool {

@@ -39,7 +39,7 @@ actor SimulatedCluster {
     let directory: String
     let logger = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
     private let seed: UInt64
-    private let isTraced: Bool
+    private let traceFile: FileHandle
     private var random: SeededRandom
     var machines: [Int: Machine] = [:]
     private(set) var situations: [Situation: Int] = [:]
@@ -54,8 +54,10 @@ actor SimulatedCluster {
     /// Whether processes start with the newest version.
     var isUpgraded = false
 
-    init(seed: UInt64, duration: Duration?, directory: String, isTraced: Bool) throws {
-        (self.seed, self.directory, self.isTraced) = (seed, directory, isTraced)
+    init(seed: UInt64, duration: Duration?, directory: String) throws {
+        (self.seed, self.directory) = (seed, directory)
+        try Data().write(to: URL(filePath: directory + "/trace"))
+        self.traceFile = try FileHandle(forWritingTo: URL(filePath: directory + "/trace"))
         (self.plan, self.random) = (SimulationPlan(seed: seed, duration: duration), SeededRandom(seed: ~seed))
         self.run = RunState(pace: self.plan.pace)
         for number in Self.numbers {
@@ -81,8 +83,10 @@ actor SimulatedCluster {
     /// The machines whose nodes should run.
     var wanted: [Int] { Self.numbers.filter { self.machines[$0]!.isWanted } }
 
-    nonisolated func trace(_ text: @autoclosure () -> String) {
-        if self.isTraced { printLine("\(self.run.clock.now.text) \(text().replacing(self.directory, with: ""))") }
+    /// Every run writes its trace, because a run without one would take another course.
+    nonisolated func trace(_ text: String) {
+        let line = "\(self.run.clock.now.text) \(text.replacingOccurrences(of: self.directory, with: ""))\n"
+        self.traceFile.write(Data(line.utf8))
     }
 
     nonisolated func report(_ kind: Violation.Kind, _ message: String) {
@@ -217,8 +221,7 @@ actor SimulatedCluster {
         else { return }
         self.machines[number]!.bytesReadFromLog = end + 1
         let text = String(decoding: all[machine.bytesReadFromLog..<end], as: UTF8.self)
-        // The line with `READY` has the ID of the process, which is not simulated.
-        for line in text.split(separator: "\n") where !line.hasPrefix("READY") {
+        for line in text.split(separator: "\n") {
             self.trace("node \(number): \(line.split(separator: " ", maxSplits: 1).last ?? "")")
             for situation in Situation.allCases where situation.message.map({ strstr(String(line), $0) }) ?? nil != nil
             {

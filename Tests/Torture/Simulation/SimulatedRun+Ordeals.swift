@@ -14,10 +14,12 @@ extension SimulatedRun {
     func surviveLastingFault(_ client: DqliteClient, _ random: inout SeededRandom) async throws {
         let nodes = await self.cluster.wanted.shuffled(using: &random)
         let (damages, seed) = (random.once(in: 2), random.next())
-        try await self.cluster.withLastingFault(on: nodes[0], &random) {
+        try await self.cluster.withLastingFault(on: nodes[0], &random) { isOff in
             let size = 7 << 20
             _ = try? await client.database(named: "large.db").execute(Self.filling(size))
-            if damages {
+            await pause(.seconds(3))
+            // The replacement of a whole node takes its vote, which the cluster needs if another fault shows late.
+            if damages, await self.cluster.repairsSingleDatabases || isOff {
                 await self.cluster.damage(
                     nodes[1], Damage(way: .changed, file: .database, seed: seed), ReadClient.database)
                 _ = try await self.cluster.verify()

@@ -17,9 +17,9 @@ struct SimulatedRun: Sendable {
     private let files: ReadFiles
     var run: RunState { self.cluster.run }
 
-    init(seed: UInt64, duration: Duration?, directory: String, isTraced: Bool) throws {
+    init(seed: UInt64, duration: Duration?, directory: String) throws {
         self.seed = seed
-        self.cluster = try SimulatedCluster(seed: seed, duration: duration, directory: directory, isTraced: isTraced)
+        self.cluster = try SimulatedCluster(seed: seed, duration: duration, directory: directory)
         self.workloads = try self.cluster.run.workloads()
         self.files = ReadFiles(journal: directory + "/remote.")
     }
