@@ -90,7 +90,11 @@ void rp_checksums_apply(rp_database *database, rp_commit entry, uint32_t first_f
         if (entry.index <= checksums->intent) rp_checksums_set_stored(database, pgno, CHANGING);
     }
     uint32_t last = checksums->nPage < checksums->capacity ? checksums->nPage : checksums->capacity;
-    for (uint32_t pgno = last; pgno > entry.nPage; pgno--) set_current(checksums, pgno, 0);
+    for (uint32_t pgno = last; pgno > entry.nPage; pgno--) {
+        set_current(checksums, pgno, 0);
+        // It may also have cut this page off.
+        if (entry.index <= checksums->intent) rp_checksums_set_stored(database, pgno, CHANGING);
+    }
     checksums->nPage = entry.nPage;
     checksums->digest = rp_digest_of_sum(checksums->sum, entry.nPage);
     if (entry.index == checksums->intent) check_digest(database);

@@ -67,11 +67,33 @@ static int apply(rp_database *database, uint64_t index, uint32_t count, const rp
     return rc;
 }
 
+static void restore(const history *h, uint32_t index, const char *path) {
+    FILE *file = fopen(path, "wb");
+    EXPECT(file != NULL && fwrite(h->files[index], 1, h->sizes[index], file) == h->sizes[index] && fclose(file) == 0);
+}
+
+// Reads the whole file after redo, if a checkpoint has changed its size but has not saved the checksums.
+static void scan_after_crash(const history *h, const char *path, const char *checksums) {
+    uint32_t done = 1 + below(ENTRIES - 1), intent = done + 1 + below(ENTRIES - done);
+    restore(h, done, path);
+    unlink(checksums);
+    rp_options options = {.done = done, .intent = done, .digest = h->digests[done], .checksums_path = checksums};
+    rp_database *database;
+    open_when_free(path, &options, &database);
+    OK(rp_close(database));
+    restore(h, intent, path);
+    options.intent = intent, options.digest = h->digests[intent];
+    open_when_free(path, &options, &database);
+    for (uint32_t i = done + 1; i <= intent; i++) OK(apply(database, i, h->entries[i].count, h->entries[i].pages));
+    uint8_t page[RP_PAGE_SIZE];
+    for (uint32_t i = 1; i <= rp_stored_pages(database); i++) OK(rp_read_stored(database, i, 1, page));
+    OK(rp_close(database));
+}
+
 // Starts with a file that is newer than the first entry, as after a snapshot or an interrupted checkpoint.
 static void catch_up(const history *h, const char *path, const char *checksums) {
     uint32_t intent = 1 + below(ENTRIES), newer = 1 + below(intent);
-    FILE *file = fopen(path, "wb");
-    EXPECT(file != NULL && fwrite(h->files[newer], 1, h->sizes[newer], file) == h->sizes[newer] && fclose(file) == 0);
+    restore(h, newer, path);
     unlink(checksums);
     rp_options options = {
         .done = below(newer), .intent = intent, .digest = h->digests[intent], .checksums_path = checksums};
@@ -126,6 +148,7 @@ int pager_sizes(const char *directory, unsigned seed, int trials) {
         history h;
         record(&h, path);
         for (int i = 0; i < 8; i++) catch_up(&h, path, checksums);
+        for (int i = 0; i < 8; i++) scan_after_crash(&h, path, checksums);
         apply_nonsense(path);
         for (int i = 1; i <= ENTRIES; i++) {
             free_entry(&h.entries[i]);
