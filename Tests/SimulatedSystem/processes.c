@@ -90,6 +90,8 @@ static void map_world(int file) {
 enum { WORLD_FILE = 999 };
 
 static void create_world(uint64_t seed) {
+    // Inherited descriptors would change the numbers of the others.
+    closefrom(STDERR_FILENO + 1);
     int file = memfd_create("world", MFD_CLOEXEC);
     if (REAL(ftruncate)(file, sizeof *world) != 0 || dup3(file, WORLD_FILE, O_CLOEXEC) < 0) {
         stop("cannot create the state of the simulation: %s", strerror(errno));

@@ -10,6 +10,10 @@ extension SimulatedCluster {
     /// Returns why the cluster is not whole, or `nil` if all wanted nodes are healthy members with intact files.
     func flaw() async throws -> String? {
         guard let status = try? await self.administration.status() else { return "no node responds" }
+        // The leader that has removed a guest may have failed before it committed that.
+        for member in status.members where !self.wanted.contains(Int(member.id)) {
+            try? await self.administration.remove(member.id)
+        }
         let members = status.members.filter { $0.role != .spare && $0.health == .healthy }.map { Int($0.id) }
         guard status.isHealthy, members.sorted() == self.wanted, members.count == status.members.count else {
             let members = status.members.map { "node \($0.id) (\($0.role)): \($0.problem ?? $0.health.description)" }
