@@ -138,7 +138,9 @@ bool is_simulated(void) {
     return true;
 }
 
-EXPORT pid_t getpid(void) { return is_simulated() ? 100 + self->machine : REAL(getpid)(); }
+EXPORT pid_t getpid(void) {
+    return is_simulated() ? 100 + self->machine : REAL(getpid)();
+}
 
 // Chooses the machine for the next process that the calling thread starts, and turns it on.
 EXPORT void simulated_use_machine(int machine, const char *disk) {
