@@ -254,6 +254,18 @@ static int file_with(const void *bytes, size_t count) {
     return REAL(pwrite)(file, bytes, count, 0) < 0 ? -1 : file;
 }
 
+// The limits and the statistics of the real machine must not change a run.
+static bool describes_host(const char *path) {
+    return strncmp(path, "/sys/", 5) == 0 || strcmp(path, "/proc/self/cgroup") == 0 ||
+           strcmp(path, "/proc/self/mountinfo") == 0;
+}
+
+EXPORT FILE *fopen(const char *path, const char *mode) {
+    if (!is_simulated() || !describes_host(path)) return REAL(fopen)(path, mode);
+    errno = ENOENT;
+    return NULL;
+}
+
 EXPORT int open(const char *path, int flags, ...) {
     va_list list;
     va_start(list, flags);
@@ -261,6 +273,7 @@ EXPORT int open(const char *path, int flags, ...) {
     va_end(list);
     int number, end = 0;
     if (!is_simulated()) return REAL(open)(path, flags, mode);
+    if (describes_host(path)) return failure(ENOENT);
     if (strcmp(path, "/dev/urandom") == 0) {
         char bytes[256];
         random_bytes(bytes, sizeof bytes);
