@@ -34,7 +34,9 @@ import Testing
     }
 
     @Test func closedConnectionHintsAtTLS() async throws {
-        try await self.withServer({ $0.close(promise: nil) }) { client in
+        try await self.withServer {
+            $0.close(promise: nil)
+        } _: { client in
             let error = await #expect(throws: PeerClientError.self) {
                 try await client.askLeader(knownTo: ["seed"], ClusterRequest.members)
             }
@@ -43,7 +45,8 @@ import Testing
     }
 
     @Test func silentNodeCausesTimeout() async throws {
-        try await self.withServer({ _ in }) { client in
+        try await self.withServer { _ in
+        } _: { client in
             let error = await #expect(throws: PeerClientError.self) {
                 try await client.ask("seed", LeaderRequest(), timeout: .milliseconds(10))
             }
