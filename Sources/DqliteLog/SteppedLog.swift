@@ -89,6 +89,9 @@ package struct SteppedLog: Sendable {
         try self.machine.prepare(Log.recordSize(ofBatch: size))
     }
 
+    /// See ``Log/hasSpace(for:)``.
+    package func hasSpace(for size: Int) -> Bool { self.machine.hasSpace(for: Log.recordSize(ofBatch: size)) }
+
     /// See ``Log/space``.
     package var space: LogSpace { self.machine.space }
 

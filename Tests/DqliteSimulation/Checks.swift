@@ -154,10 +154,10 @@ struct Checks {
         self.states.append(state)
     }
 
-    mutating func installing(_ metadata: SnapshotMetadata, on id: NodeID) {
-        guard metadata.index <= self.committedIndex,
-            metadata.index == .zero || self.committed[Int(metadata.index.rawValue) - 1].entry.term == metadata.term
-        else { return self.report("node \(id) installs a snapshot at entry \(metadata.index), which is not committed") }
+    mutating func installing(at index: LogIndex, term: Term, on id: NodeID) {
+        if index > self.committedIndex || self.committed[Int(index.rawValue) - 1].entry.term != term {
+            self.report("node \(id) installs a snapshot at entry \(index), which is not committed")
+        }
     }
 
     // MARK: Databases
@@ -183,10 +183,7 @@ struct Checks {
 
     /// Checks the log of a node that starts. The log must have all entries that the files lack or contain only
     /// partially (rules 2, 22, and 23).
-    mutating func started(
-        _ id: NodeID, log: SteppedLog, snapshotThrough: LogIndex,
-        configurations: [(index: LogIndex, configuration: Configuration)]
-    ) {
+    mutating func started(_ id: NodeID, log: SteppedLog, snapshotThrough: LogIndex) {
         self.count("starts")
         // The log may lack entries without pages, because the files do not need them.
         let cut = self.committed[..<min(Int(log.firstIndex.previous.rawValue), self.committed.count)]
@@ -214,7 +211,7 @@ struct Checks {
         }
         let start = max(done, log.firstIndex.previous)
         let expected = self.committed.prefix(Int(start.rawValue)).last { $0.entry.kind == .configuration }
-        let newest = configurations.last { $0.index <= start }
+        let newest = log.configurations.last { $0.index <= start }
         if expected?.entry.index != newest?.index {
             self.report(
                 "the newest configuration of node \(id) has index \(newest?.index.description ?? "none"), not "

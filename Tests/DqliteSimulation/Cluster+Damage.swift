@@ -7,12 +7,13 @@ import TestSupport
 /// The ways in which a file can be damaged.
 enum FileDamage: CaseIterable { case changed, shortened, deleted, swapped, older, unreadable }
 
-/// Damaged files and restored disks, as far as the cluster can repair them.
+/// Damaged files and restored disks. Nothing repairs a file here: a node that is damaged loses its disks, as soon as it
+/// cannot start or Raft allows it.
 extension Cluster {
     /// Returns `true` if the other voters are a majority with intact data, and can reach each other without `host`.
     /// If the plan damages a majority, one such voter is enough.
     func maySpoil(_ host: Host) -> Bool {
-        guard let raft = self.leader?.node?.core.raft, raft.configurationIndex <= raft.commitIndex,
+        guard let raft = self.leader?.node?.raft, raft.configurationIndex <= raft.commitIndex,
             raft.configuration[host.id]?.address == host.address
         else { return false }
         let intact = raft.configuration.servers.count { server in
@@ -30,7 +31,7 @@ extension Cluster {
     /// that it has promised to keep.
     func restoreDisks() {
         let host = self.victim()
-        guard host.node != nil, !host.isDamaged else { return }
+        guard host.node != nil, !host.isDamaged, !host.directory.isInstalling else { return }
         let (copies, identity) = (host.disks.map(\.files), host.identity)
         self.after(.milliseconds(100)...(.seconds(3))) { [unowned self] in
             guard self.injectsFaults, host.identity == identity, self.maySpoil(host) else { return }
@@ -46,14 +47,25 @@ extension Cluster {
     /// election: every other member has seen it in a later state. This is the limit of rule 47.
     private func isWitnessed(_ host: Host, lastIndex: LogIndex) -> Bool {
         self.hosts.prefix(self.plan.voters).allSatisfy { other in
-            other === host || other.node?.core.raft.sightedIndex(of: host.id, in: host.identity) ?? .zero > lastIndex
+            other === host || other.node?.raft.sightedIndex(of: host.id, in: host.identity) ?? .zero > lastIndex
         }
     }
 
-    /// Gives a directory that has lost data a new identity if it has no witnesses, as `--restored` does.
-    func renewUnlessWitnessed(_ host: Host, lastIndex: LogIndex) {
+    /// Notes whether the log of a node that starts has lost data. If such a directory has no witnesses, gives it a new
+    /// identity, as an operator does with `--restored`.
+    func examineLog(_ log: SteppedLog, of host: Host) throws(LogError) {
+        if host.isDamaged {
+            if host.promisedLog.isBroken(by: log) { host.lostData() }
+            // The engine would find that its file does not match the digest in the log.
+            let (checkpoint, promised) = (log.checkpoint(), host.promisedLog.checkpoint)
+            if !self.plan.usesEngine, checkpoint.intent < promised.intent || checkpoint.done < promised.done {
+                throw .damaged(file: "the log", offset: 0, reason: "it lacks a checkpoint of the model")
+            }
+        }
         guard host.reliesOnWitnesses else { return }
-        if self.isWitnessed(host, lastIndex: lastIndex) { return self.checks.count("starts that rely on witnesses") }
+        if self.isWitnessed(host, lastIndex: log.lastIndex) {
+            return self.checks.count("starts that rely on witnesses")
+        }
         self.trace(host.id, "starts with --restored")
         self.checks.count(host.isDamaged ? "unnoticed losses of a log without witnesses" : "starts with --restored")
         host.renew(DirectoryID(rawValue: self.random.next()))
@@ -62,7 +74,7 @@ extension Cluster {
     /// Restarts nodes that do not know yet that they have lost data, if their witnesses have crashed.
     func watchWitnesses() {
         for host in self.hosts where host.reliesOnWitnesses {
-            guard let raft = host.node?.core.raft, !raft.isRestored, !self.isWitnessed(host, lastIndex: raft.lastIndex)
+            guard let raft = host.node?.raft, !raft.isRestored, !self.isWitnessed(host, lastIndex: raft.lastIndex)
             else { continue }
             self.crash(host, power: false)
         }
@@ -126,15 +138,6 @@ extension Cluster {
         }
         return changed
     }
-
-    // MARK: Repair
-
-    /// Replaces the disks of a node that cannot open its log, as soon as the other members have a leader.
-    func replaceDamagedLog(of host: Host) {
-        guard let leader = self.leader, self.isOpen(from: host.index, to: leader.index) else { return }
-        self.checks.count("damaged logs replaced")
-        self.replaceDisks(of: host)
-    }
 }
 
 extension Node {
@@ -144,32 +147,24 @@ extension Node {
             return self.cluster.checks.report("node \(self.id) raises a false alarm: \(problem)")
         }
         self.trace("finds damage: \(problem)")
-        self.handle(.damaged)
+        self.driver.append(.damaged)
     }
 
-    /// Restarts this node with empty disks, after Raft has allowed it.
-    func replaceData() {
+    /// Restarts this node with empty disks.
+    func loseDisksSoon() {
         self.after(.zero...(.milliseconds(200))) {
             self.cluster.checks.count("damaged databases replaced")
             self.cluster.crash(self.host, power: false) { self.cluster.replaceDisks(of: self.host) }
         }
     }
 
-    /// Handles a notice that the directory of a member has lost data.
-    func foundRestored(_ id: NodeID) {
-        guard id == self.id else { return }
-        self.trace("finds that it has lost data")
-        self.cluster.checks.count("restored directories detected")
-        if !self.host.hasLostData { self.cluster.checks.report("node \(id) raises a false alarm: it has lost data") }
-    }
-
     /// Checks the state of Raft, in release builds too, and notes if this node has recovered from a loss of data.
     func checkRaft() {
-        let raft = self.core.raft
-        if let broken = raft.brokenInvariant {
+        if let broken = self.driver.inspect({ $0.raft.brokenInvariant }) {
             self.cluster.checks.report("node \(self.id) breaks an invariant of Raft: \(broken)")
         }
         guard self.host.reliesOnWitnesses else { return }
+        let raft = self.raft
         if raft.role == .follower, raft.leader != nil, !raft.isRestored, raft.term(at: raft.commitIndex) == raft.term,
             raft.durableIndex >= min(self.host.promisedLog.lastIndex, self.cluster.checks.committedIndex)
         {

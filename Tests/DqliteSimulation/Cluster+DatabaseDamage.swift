@@ -59,7 +59,9 @@ extension Cluster {
 
 extension Host {
     func stored(_ name: String) -> StoredDatabase {
-        StoredDatabase(database: self.files.disk.files[name], checksums: self.directory.checksumContent(name))
+        StoredDatabase(
+            database: self.files.disk.files[name], checksums: self.directory.content(of: self.directory.checksums(name))
+        )
     }
 }
 

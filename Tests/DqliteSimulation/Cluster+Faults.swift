@@ -27,7 +27,7 @@ extension Cluster {
                 let target =
                     cluster.random.once(in: 2) ? nil : NodeID(UInt64(cluster.random.below(cluster.hosts.count)) + 1)
                 cluster.trace(node.id, "transfers leadership")
-                node.handle(
+                node.driver.append(
                     .change(.transfer(target)) { [unowned cluster] result in
                         if case .success = result { cluster.checks.count("leadership transfers") }
                     })
@@ -54,16 +54,16 @@ extension Cluster {
     }
 
     /// Checks a new leader before it sends its first message.
-    func elected(_ node: Node) {
-        self.checks.elected(node.core.raft)
-        self.checkLeases(against: node)
+    func elected(_ raft: Raft) {
+        self.checks.elected(raft)
+        self.checkLeases(against: raft)
         if self.random.happens(onceIn: self.plan.network.electionPartitions) { self.partitionNetwork() }
     }
 
     /// Runs a closure for every node that considers itself the leader. There may be several.
     private func atLeaders(_ body: @escaping (Node) -> Void) {
         for host in self.hosts {
-            guard let node = host.node, node.core.raft.role == .leader else { continue }
+            guard let node = host.node, node.leadingTerm != nil else { continue }
             host.run(node) { body(node) }
         }
     }
@@ -131,7 +131,7 @@ extension Cluster {
         let role = isDemotion ? self.random.pick([nil, .standBy, .spare]) : Configuration.Role.voter
         self.atLeaders { node in
             let change: ConfigurationChange =
-                if node.core.raft.configuration[id] == nil {
+                if node.raft.configuration[id] == nil {
                     .add(id, address: self.hosts[Int(id.rawValue) - 1].address)
                 } else if let role {
                     .assign(id, role)
@@ -139,7 +139,7 @@ extension Cluster {
                     .remove(id)
                 }
             self.trace(node.id, "changes the membership: \(change)")
-            node.handle(.change(.member(change)) { _ in })
+            node.driver.append(.change(.member(change)) { _ in })
         }
     }
 }

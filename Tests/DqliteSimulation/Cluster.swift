@@ -131,16 +131,16 @@ final class Cluster: @unchecked Sendable {
         return Network.delay(plan, random: &self.random)
     }
 
-    func send(_ message: NodeMessage, from: NodeID, to: NodeID) {
+    func send(_ message: PeerMessage, from: NodeID, to: NodeID) {
         let (one, other) = (Int(from.rawValue) - 1, Int(to.rawValue) - 1)
         guard self.hosts.indices.contains(other) else { return }
         let arrivals = self.network.arrivals(
             from: one, to: other, at: self.now, plan: self.plan.network, random: &self.random)
-        for arrival in arrivals.prefix(message.mayBeDuplicated ? 2 : 1) {
+        for arrival in arrivals {
             self.queue.add(at: arrival) { [unowned self] in
                 let host = self.hosts[other]
                 guard let node = host.node else { return }
-                host.run(node) { node.receive(message, from: from) }
+                host.run(node) { node.driver.received(message, from: from) }
             }
         }
     }
@@ -245,7 +245,7 @@ final class Cluster: @unchecked Sendable {
             for disk in host.disks { disk.faults.stepsToCrash = nil }
             host.node = node
             self.trace(host.id, "starts: \(node.summary)")
-            node.run()
+            node.pump()
         } catch {
             for disk in host.disks { disk.faults.stepsToCrash = nil }
             self.trace(host.id, "cannot start: \(error)")
@@ -253,7 +253,8 @@ final class Cluster: @unchecked Sendable {
                 self.checks.count("crashes during startup")
                 self.restart(host, power: true)
             } else if host.isDamaged, case LogError.damaged = error {
-                self.replaceDamagedLog(of: host)
+                self.checks.count("damaged logs replaced")
+                self.replaceDisks(of: host)
                 self.restart(host, power: false)
             } else if case LogError.noSpace = error {
                 self.restart(host, power: false)
@@ -312,24 +313,23 @@ final class Cluster: @unchecked Sendable {
     /// Returns `true` if a machine may get a new address. The node's log must contain the current configuration, and
     /// all members must still have the addresses in it. Otherwise, the nodes might never find each other again.
     private func mayMove(_ host: Host) -> Bool {
-        guard let raft = self.leader?.node?.core.raft, raft.configurationIndex <= raft.commitIndex else { return false }
+        guard let raft = self.leader?.node?.raft, raft.configurationIndex <= raft.commitIndex else { return false }
         // A node with empty disks knows no addresses.
         return host.promisedLog.lastIndex >= raft.configurationIndex && self.hosts.allSatisfy(\.isIntact)
             && raft.configuration.servers.allSatisfy { self.hosts[Int($0.id.rawValue) - 1].address == $0.address }
     }
 
     var leader: Host? {
-        let leaders = self.hosts.filter { $0.node?.core.raft.role == .leader }
-        return leaders.max { $0.node!.core.raft.term < $1.node!.core.raft.term }
+        self.hosts.filter { $0.node?.leadingTerm != nil }.max { $0.node!.leadingTerm! < $1.node!.leadingTerm! }
     }
 
     /// Checks that no other node holds a lease when a leader is elected (rule 28).
-    func checkLeases(against leader: Node) {
-        let term = leader.core.raft.term
-        for host in self.hosts where host !== leader.host {
-            guard let node = host.node, node.core.raft.term < term, let end = node.core.raft.leaseEnd,
-                node.instant < end
-            else { continue }
+    func checkLeases(against leader: Raft) {
+        let term = leader.term
+        for host in self.hosts where host.id != leader.id {
+            guard let node = host.node, node.raft.term < term, let end = node.raft.leaseEnd, node.instant < end else {
+                continue
+            }
             self.checks.report(
                 "node \(leader.id) is the leader in term \(term) while node \(host.id) holds a lease until \(end)")
         }
@@ -344,7 +344,7 @@ final class Cluster: @unchecked Sendable {
 extension Node {
     /// The state of the node, for debugging a failure.
     var summary: String {
-        let raft = self.core.raft
+        let raft = self.raft
         let checkpoints = self.storage.log.checkpoints.sorted { $0.key < $1.key }
             .map { "\($0.key) done \($0.value.done), intent \($0.value.intent)" }
         let members = raft.configuration.servers.map { "\($0.id) \($0.role)" }.joined(separator: ", ")

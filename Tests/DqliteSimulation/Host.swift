@@ -50,7 +50,7 @@ final class Host {
     var id: NodeID { NodeID(UInt64(self.index) + 1) }
     var disks: [SimulatedDisk] { [self.logDisk, self.files.disk] }
     var isPaused: Bool { self.deferred != nil }
-    var isIntact: Bool { !self.isDamaged && !self.reliesOnWitnesses && self.node?.core.raft.isRestored != true }
+    var isIntact: Bool { !self.isDamaged && !self.reliesOnWitnesses && self.node?.raft.isRestored != true }
 
     /// Lets other programs take all disk space but this many bytes for the log and for the databases.
     func fillDisks(logCapacity: Int, databaseSpace: Int) {
@@ -85,6 +85,7 @@ final class Host {
     /// Restores earlier contents of the disks.
     func restore(_ copies: [[String: [UInt8]]]) {
         for (disk, copy) in zip(self.disks, copies) { disk.files = copy }
+        self.directory.loseInstallation()
         self.promisedLog.checkpoint = CheckpointProgress()
         self.lostData()
     }

@@ -1,4 +1,3 @@
-import DqliteNode
 import DqliteRaft
 
 /// A client's request to a node.
@@ -26,31 +25,4 @@ enum Response: Sendable {
     /// The transaction is not committed and never will be. The response names the leader if the node knows it.
     case notCommitted(leader: NodeID?)
     case unknown
-}
-
-/// A message between nodes.
-enum NodeMessage {
-    case raft(Message)
-    case snapshot(SnapshotMessage)
-    case readIndex(ReadIndexMessage)
-
-    /// Whether the message may arrive twice. Snapshots use separate connections, which deliver each message at most
-    /// once.
-    var mayBeDuplicated: Bool { if case .snapshot = self { false } else { true } }
-}
-
-/// A message about a snapshot. The number identifies the transfer.
-enum SnapshotMessage {
-    struct Offer {
-        var number: UInt64
-        var term: Term
-        var metadata: SnapshotMetadata
-    }
-
-    case offer(Offer)
-    case accepted(UInt64)
-    /// Files that were read while checkpoints continued.
-    case content(UInt64, [SnapshotPiece])
-    /// The receiver has stored the snapshot, or has rejected it.
-    case ended(UInt64, succeeded: Bool)
 }

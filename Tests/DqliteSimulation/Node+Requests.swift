@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteNode
 import DqliteRaft
 
@@ -8,33 +9,32 @@ extension Node {
         if self.hasDamagedModel { return self.reject(request) }
         guard request.transaction.isReadOnly else { return self.database.run(request) }
         switch request.reading {
-        case .lease where self.isServing: self.database.readByLease(request)
-        case .readIndex where self.isServing, .anywhere where self.isServing: self.readByIndex(request)
+        case .lease where self.driver.isServing: self.database.readByLease(request)
+        case .readIndex where self.driver.isServing: self.readByIndex(request)
         case .lease, .readIndex: self.reject(request)
         case .anywhere:
-            self.confirmFreshness { isFresh in
-                if isFresh { self.serve(request, "reads by followers") } else { self.reject(request) }
+            self.driver.confirmFreshness(within: .zero) {
+                self.serve(request, if: (try? $0.get()) != nil, "reads on any node")
             }
         }
     }
 
     /// Whether the model is known to be damaged, so that it serves neither clients nor snapshots.
-    var hasDamagedModel: Bool { self.host.hasDamagedModel && self.core.raft.isDamaged }
+    var hasDamagedModel: Bool { self.host.hasDamagedModel && self.raft.isDamaged }
 
     func respond(_ response: Response, to request: Request) {
-        self.cluster.respond(to: request, with: response, from: self.host)
+        if self.isAlive { self.cluster.respond(to: request, with: response, from: self.host) }
     }
 
-    func reject(_ request: Request) { self.respond(.notCommitted(leader: self.core.raft.leader), to: request) }
+    func reject(_ request: Request) { self.respond(.notCommitted(leader: self.driver.view.leader), to: request) }
 
     /// Serves a read after a majority has confirmed that this node is the leader.
     func readByIndex(_ request: Request) {
-        self.confirmLeadership { isLeader in
-            if isLeader { self.serve(request, "reads by read index") } else { self.reject(request) }
-        }
+        self.driver.confirmLeadership { self.serve(request, if: $0, "reads by read index") }
     }
 
-    private func serve(_ request: Request, _ how: String) {
-        if self.database.isOpen { self.database.serve(request, how) } else { self.reject(request) }
+    private func serve(_ request: Request, if isCurrent: Bool, _ how: String) {
+        if isCurrent, self.isAlive, self.database.isOpen { return self.database.serve(request, how) }
+        self.reject(request)
     }
 }

@@ -4,155 +4,108 @@ import DqliteNode
 import DqliteRaft
 import TestSupport
 
-/// A node's process, from its start to its end. Like `RaftDriver`, it runs `RaftCore`, but in simulated time and
-/// without threads. It also performs disk operations.
+/// A node's process, from its start to its end. It takes the place of the threads and the clock of a `RaftDriver`, of
+/// its applier, and of its log.
 ///
 /// `@unchecked Sendable`: A simulation runs one event at a time.
 final class Node: @unchecked Sendable {
     /// Serial queues for disk operations.
-    enum IOQueue: Int, CaseIterable { case term, log, file, snapshot }
+    enum IOQueue: Int, CaseIterable { case term, log, file, transfer, installation }
 
     unowned let cluster: Cluster
     let host: Host
+    let directory: DataDirectory
     let storage: NodeLog
-    var core: RaftCore
-    let database: any NodeDatabase
-    private let lease = PublishedLease()
-    private var freshness: Freshness!
-    private(set) var isEnding = false
-    private var lastRole: (term: Term, isLeader: Bool) = (.zero, false)
-    private let electionTimeout: Duration
-    private var lastTick: MonotonicInstant
-    /// The time of the next scheduled call of `RaftCore.advance(to:)`.
-    private var timer: MonotonicInstant?
-    /// The index of the last entry that Raft has passed to the database.
-    private var delivered: LogIndex
-
-    /// The connections to other nodes, or `nil` if the network passes messages as values.
-    private(set) var connections: PeerConnections?
-
-    // Storage.
-    /// Whether a term and a vote are being saved.
-    var isSaving = false
-    var lastTicket: UInt64 = 0
-    /// Closures that run when a write is durable, by the ticket of the write.
-    var durableActions: [UInt64: () -> Void] = [:]
-    var offers: [LogOffer] = []
+    private(set) lazy var database: any NodeDatabase =
+        self.plan.usesEngine ? EngineDatabase(of: self) : ModelDatabase(of: self)
+    private(set) lazy var connections = PeerConnections(of: self)
+    private(set) lazy var snapshots = self.makeSnapshots()
+    private var madeDriver: RaftDriver!
     /// The operation that each queue is running, or `nil`. Calling the closure applies the operation to the disks.
     var inProgress = [(() -> Void)?](repeating: nil, count: IOQueue.allCases.count)
-
-    // Snapshots.
-    var outgoingSnapshots: [OutgoingSnapshot] = []
-    /// The snapshot that this node has accepted but not received yet.
-    var expected: SnapshotMessage.Offer?
-    var isInstalling = false
+    /// The thread that installs a snapshot.
+    var installer: Fiber?
+    private(set) var isAlive = true
+    private(set) var isEnding = false
+    /// The term in which this node is the leader, or `nil` if it is not.
+    private(set) var leadingTerm: Term?
+    /// The time until which the driver's thread sleeps, and the time at which an event will wake it.
+    private var deadline = MonotonicInstant(.zero)
+    private var timer: MonotonicInstant?
+    private var isDriverDelayed = false
+    private var isApplierDelayed = false
+    private var isApplying = false
+    /// The time by which the clock is set back.
+    private var clockError = Duration.zero
 
     var id: NodeID { self.host.id }
     var plan: Plan { self.cluster.plan }
-    var isAlive: Bool { self.host.node === self }
-    var instant: MonotonicInstant { self.host.clock.instant(at: self.cluster.now) }
+    var driver: RaftDriver { self.madeDriver }
+    var raft: Raft { self.driver.inspect(\.raft) }
+    var instant: MonotonicInstant {
+        MonotonicInstant(self.host.clock.instant(at: self.cluster.now).sinceStart - self.clockError)
+    }
 
-    /// Starts a node with the contents of its disks.
+    /// Starts a node with the contents of its disks. Call ``pump()`` once the machine knows it.
     init(_ host: Host, in cluster: Cluster) throws {
         self.cluster = cluster
         self.host = host
-        let plan = cluster.plan
-        var log = try SteppedLog(
-            fileSystem: host.logDisk, configuration: plan.log, newLogID: UInt64(host.index) + 7)
-        if let snapshot = try host.files.recordedSnapshot() {
-            host.installs(through: snapshot.intent)
-            try Self.install(snapshot, &log, host.files)
-        }
-        try host.files.removeLeftovers()
-        let checkpoint = log.checkpoint()
-        if host.isDamaged {
-            if host.promisedLog.isBroken(by: log) { host.lostData() }
-            // The engine would find that its file does not match the digest in the log.
-            let promised = host.promisedLog.checkpoint
-            if !plan.usesEngine, checkpoint.intent < promised.intent || checkpoint.done < promised.done {
-                throw LogError.damaged(file: "the log", offset: 0, reason: "it lacks a checkpoint of the model")
-            }
-        }
-        cluster.renewUnlessWitnessed(host, lastIndex: log.lastIndex)
-        self.storage = NodeLog(log)
-        self.database =
-            if plan.usesEngine {
-                try EngineDatabase(host, log: self.storage, in: cluster)
-            } else {
-                try ModelDatabase(host, checkpoint: checkpoint, in: cluster)
-            }
-        let applied = self.database.applied
-        let configurations = self.storage.configurations
-        let newest = configurations.lastIndex { $0.index <= applied } ?? 0
-        let now = host.clock.instant(at: cluster.now)
-        self.lastTick = now
-        self.delivered = applied
-        let settings = plan.consensus(electionTimeoutFactor: cluster.random.pick(plan.electionTimeoutFactors))
-        self.electionTimeout = settings.raft.tickInterval * settings.raft.electionTicks
-        // With this defect, the node claims to have run for an election timeout when it starts.
-        let isEarly = cluster.defect == .votesAfterStart
-        let start = isEarly ? MonotonicInstant(now.sinceStart - self.electionTimeout) : now
-        var raft = Raft(
-            id: host.id, settings: settings.raft,
-            start: Raft.Start(
-                hardState: log.hardState, applied: applied,
-                configurations: Array(configurations.dropFirst(newest)), directory: host.identity,
-                promise: isEarly || cluster.defect == .forgetsPromises ? .zero : host.promise),
-            reader: self.storage, randomness: SeededRandom(seed: cluster.random.next()),
-            now: start)
-        if start != now { raft.tick(now: now) }
-        #if PlantedDefects
-            if let defect = cluster.defect { raft.defects = defect.ofRaft }
-        #endif
-        host.promises(self.electionTimeout)
-        self.core = RaftCore(raft: raft, settings: settings, now: now)
-        self.core.storage = RaftStorage(maximumBatchSize: plan.log.maximumBatchSize / 2)
-        self.freshness = Freshness(
-            transport: SimulatedTransport(node: self), clock: { [unowned self] in self.instant },
-            firstContext: cluster.random.next() >> 1)
+        self.directory = try host.directory.makeDataDirectory()
+        self.storage = try NodeLog(on: host, configuration: cluster.plan.log)
+        self.storage.node = self
+        try self.finishInstallation()
+        try cluster.examineLog(self.storage.log, of: host)
+        var start = try self.storage.start
+        self.madeDriver = self.makeDriver(&start)
+        self.driver.begin(try self.database.open(applied: start.applied))
+        self.snapshots.serve(self)
+        cluster.checks.copies.record(self.storage.log, of: host.id)
         if !host.isDamaged {
-            cluster.checks.started(
-                host.id, log: log, snapshotThrough: host.snapshotThrough, configurations: configurations)
+            cluster.checks.started(host.id, log: self.storage.log, snapshotThrough: host.snapshotThrough)
         }
-        if plan.usesConnections { self.connections = PeerConnections(of: self, configurations.last?.configuration) }
-        self.database.node = self
         self.database.check()
-        self.storage.isSlow = { [unowned cluster] in cluster.injectsFaults && cluster.random.once(in: 10) }
-        self.storage.failed = { [unowned self] error in
-            guard host.isDamaged, case .damaged = error else {
-                return self.cluster.checks.report("node \(host.id) cannot read its log: \(error)")
-            }
-            // Raft is reading, so it cannot handle an event now. It reads again after each event, so time would stand
-            // still if each read caused one.
-            if !self.isEnding { self.after(.zero) { self.fail("\(error)") } }
-        }
-    }
-
-    /// Starts the clock and processes the first events.
-    func run() {
-        self.database.run()
         self.findDamageOfModel()
-        if self.connections != nil { self.keepAddresses() }
-        self.pump()
     }
 
-    private func keepAddresses() {
-        self.connections?.keepAddresses()
-        self.after(.seconds(1)) { self.keepAddresses() }
+    private func makeDriver(_ start: inout Raft.Start) -> RaftDriver {
+        let defect = self.cluster.defect
+        let settings = self.plan.consensus(
+            electionTimeoutFactor: self.cluster.random.pick(self.plan.electionTimeoutFactors))
+        let electionTimeout = settings.raft.tickInterval * settings.raft.electionTicks
+        start.directory = self.host.identity
+        start.promise = defect == .votesAfterStart || defect == .forgetsPromises ? .zero : self.host.promise
+        self.host.promises(electionTimeout)
+        // With this defect, the node seems to have run for an election timeout when it starts.
+        if defect == .votesAfterStart { self.clockError = electionTimeout }
+        defer { self.clockError = .zero }
+        if let newest = start.configurations.last { self.connections.greeter.update(newest.configuration) }
+        var delegate = RaftDriver.Delegate(self.snapshots) { [unowned self] in self.failed($0) }
+        delegate.mayReplaceData = { [unowned self] in self.loseDisksSoon() }
+        delegate.noticed = { [unowned self] in self.noticed($0) }
+        delegate.willPerform = { [unowned self] in self.check($0, of: $1) }
+        let driver = RaftDriver(
+            id: self.id, settings: settings, log: self.storage, start: start, engines: self.database,
+            transport: self.connections, delegate: delegate, logger: self.connections.logger,
+            clock: { [unowned self] in self.instant }, randomness: SeededRandom(seed: self.cluster.random.next()))
+        #if PlantedDefects
+            if let defect { driver.plant(DriverDefect(rawValue: defect.rawValue), inRaft: defect.ofRaft) }
+        #endif
+        return driver
     }
 
-    /// Handles the end of the process. This releases the closures that keep the node alive.
+    /// Handles the end of the process, which sends and writes nothing more. This releases the closures that keep the
+    /// node alive.
     func end() {
-        self.core.stop()
-        while let work = self.core.nextWork(now: self.instant) { for item in work.items { self.database.add(item) } }
-        _ = self.core.takeActions(now: self.instant)
-        self.database.end()
-        self.connections?.end()
-        self.offers = []
-        self.durableActions = [:]
-        self.outgoingSnapshots = []
+        self.isAlive = false
+        self.installer.take()?.cancel()
+        // NIO requires that the promises in waiting events are completed.
+        while self.driver.step(isDue: false) != nil {}
+        self.driver.stop()
+        self.driver.applier.release()
+        self.database.close()
+        self.connections.end()
+        self.storage.end()
         self.inProgress = self.inProgress.map { _ in nil }
-        self.freshness = nil
     }
 
     // MARK: Time
@@ -166,23 +119,11 @@ final class Node: @unchecked Sendable {
         self.after(self.cluster.random.time(in: range), body)
     }
 
-    private func setTimer() {
-        let deadline = self.core.deadline
-        if let timer = self.timer, timer <= deadline { return }
-        self.timer = deadline
-        let rest = max(.zero, deadline - self.instant)
-        self.after(self.host.clock.span(of: .microseconds(Int(rest / .microseconds(1))))) {
-            if self.timer == deadline { self.timer = nil }
-            self.core.obstacle = self.database.obstacle
-            self.core.advance(to: self.instant)
-        }
-    }
+    func isBusy(_ queue: IOQueue) -> Bool { self.inProgress[queue.rawValue] != nil }
 
     /// Runs a disk operation on a queue. The operation takes some time, and a crash can interrupt it.
-    func work<Result>(
-        on queue: IOQueue, _ effect: @escaping () -> Result, then: @escaping (Result) -> Void
-    ) {
-        precondition(self.inProgress[queue.rawValue] == nil, "a queue runs one operation at a time")
+    func work<Result>(on queue: IOQueue, _ effect: @escaping () -> Result, then: @escaping (Result) -> Void) {
+        precondition(!self.isBusy(queue), "a queue runs one operation at a time")
         self.inProgress[queue.rawValue] = { _ = effect() }
         let storage = self.plan.storage
         let isSlow = self.cluster.injectsFaults && self.cluster.random.happens(onceIn: storage.slowness)
@@ -194,206 +135,89 @@ final class Node: @unchecked Sendable {
         self.after(isSlow ? storage.slowStep : storage.step, finish)
     }
 
-    // MARK: Consensus
+    // MARK: Threads
 
-    /// Passes an event to Raft.
-    func handle(_ event: RaftCore.Event) { self.core.handle(event, now: self.instant) }
-
-    /// Processes the pending work of Raft, the log, and the database until none is left.
+    /// Runs all threads of the process until they wait.
     func pump() {
-        self.cluster.checks.copies.record(self.storage.log, of: self.id)
         while self.isAlive, !self.cluster.checks.hasViolation {
-            self.connections?.run()
-            self.handle(.applied(self.database.applied))
-            self.core.note(self.storage.log.space, forFiles: self.database.space?.available)
-            let work = self.core.nextWork(now: self.instant)
-            if let work { self.perform(work) }
-            let hasStepped = self.pumpStorage()
+            self.connections.run()
+            self.runApplier()
             self.database.pump()
-            let actions = self.core.takeActions(now: self.instant)
-            self.perform(actions)
-            if work == nil, !hasStepped, actions.done.isEmpty, self.connections?.hasWork != true { break }
+            self.storage.pump()
+            if !self.runDriver(), !self.connections.hasWork { break }
         }
         if self.isAlive { self.checkRaft() }
-        if self.isAlive { self.setTimer() }
+        guard self.isAlive, !self.isDriverDelayed, self.timer.map({ $0 > self.deadline }) ?? true else { return }
+        let (deadline, rest) = (self.deadline, max(.zero, self.deadline - self.instant))
+        self.timer = deadline
+        self.after(self.host.clock.span(of: VirtualTime(rest))) { if self.timer == deadline { self.timer = nil } }
     }
 
-    private func perform(_ work: RaftCore.Work) {
-        self.lease.publish(self.core)
-        let isLeader = self.core.raft.role == .leader
-        if isLeader, self.lastRole != (self.core.raft.term, true) { self.lead() }
-        self.lastRole = (self.core.raft.term, isLeader)
-        if let configuration = work.configuration { self.connections?.update(configuration) }
-        self.send(work.messages)
-        self.pumpStorage()
-        let entries = work.items.compactMap(\.entry)
-        if let last = entries.last {
-            self.cluster.checks.committed(entries, on: self.core.raft)
-            self.delivered = last.index
+    /// - Returns: `false` if the driver's thread has done nothing.
+    private func runDriver() -> Bool {
+        guard !self.isDriverDelayed, let deadline = self.driver.step(isDue: self.deadline <= self.instant) else {
+            return false
         }
-        for item in work.items { self.database.add(item) }
-        if let retention = work.retention {
-            self.core.truncated(self.storage.log.truncateHead(retention), now: self.instant)
+        // The connections may have new bytes to send, or their timeouts may have passed.
+        (self.deadline, self.connections.hasWork) = (deadline, true)
+        if self.cluster.injectsFaults, self.cluster.random.once(in: 20) {
+            self.isDriverDelayed = true
+            self.after(.zero...(.milliseconds(2))) { self.isDriverDelayed = false }
         }
+        return true
     }
 
-    private func lead() {
-        self.trace("is the leader in term \(self.core.raft.term)")
-        self.cluster.elected(self)
-        if self.cluster.defect == .overlayBeforeOwnEntry {
-            self.database.add(.lead(Entry(index: self.delivered, term: self.core.raft.term, kind: .barrier, data: [])))
-        }
-    }
-
-    private func perform(_ actions: RaftCore.Actions) {
-        if actions.resumesWrites { self.database.resumeWrites() }
-        if actions.pausesWrites {
-            self.database.pauseWrites()
-            self.awaitQuiet(until: self.cluster.now + .microseconds(Int(self.electionTimeout / .microseconds(1))))
-        }
-        for done in actions.done { done() }
-        for node in actions.snapshotsNeeded { self.beginSnapshot(to: node) }
-        for number in actions.droppedStreams { self.abandonSnapshot(number) }
-        if let term = actions.abandonsSnapshotsBefore { self.abandonReception(before: term) }
-        for notice in actions.notices {
-            switch notice {
-            case .noMajority: self.cluster.checks.count("periods without a majority")
-            case .commitTimedOut: self.cluster.checks.count("commits timed out")
-            case .cannotCommit: self.cluster.checks.count("leaders that could not commit")
-            case .logCannotGrow: self.cluster.checks.count("full disks")
-            case .logCanGrow: self.cluster.checks.count("full disks with space again")
-            case .cannotApply: self.cluster.checks.count("nodes that could not apply")
-            case .appliesAgain: self.cluster.checks.count("nodes that applied again")
-            case .logStalled: self.cluster.checks.count("leaders with stalled disks")
-            case .writesSlowed: self.cluster.checks.count("writes slowed down")
-            case .logLimitReached: self.cluster.checks.count("members dropped from the log")
-            case .restored(let id, _): self.foundRestored(id)
-            }
-        }
-        if let failure = actions.failure { self.fail(failure) }
-        if actions.mayReplaceData { self.replaceData() }
-        if actions.hasTicked {
-            self.lastTick = self.instant
-            // Run the connections after each tick, because their timeouts may have passed.
-            self.connections?.hasWork = true
-            self.freshness.tick(applied: self.database.applied, leader: self.leaderToAsk)
-            // The log has a disk of its own, so it claims nothing of the databases' space.
-            self.database.space?.update(logClaim: 0, onOthers: actions.spaceOnOthers)
-            self.storage.log.retryAllocation()
+    /// Lets the applier's thread process a few items after a delay.
+    private func runApplier() {
+        let (applier, plan) = (self.driver.applier, self.plan)
+        while applier.performNext(mayWait: false) {}
+        guard !self.isApplierDelayed, applier.hasWork else { return }
+        self.isApplierDelayed = true
+        let isSlow = self.cluster.injectsFaults && self.cluster.random.once(in: 50)
+        let delay = isSlow ? plan.slowApplyDelay : plan.applyDelay
+        self.after(applier.obstacle == nil ? delay : .milliseconds(1)...(.milliseconds(100))) {
+            self.isApplierDelayed = false
+            self.isApplying = true
+            for _ in 0..<1 + self.cluster.random.below(4) where !applier.performNext(mayWait: true) { break }
+            self.isApplying = false
         }
     }
 
-    /// Waits for the database to finish its transactions, and reports to Raft whether it has finished them in time.
-    private func awaitQuiet(until end: VirtualTime) {
-        if self.database.isQuiet { return self.handle(.quiesced(true)) }
-        if self.cluster.now >= end { return self.handle(.quiesced(false)) }
-        self.after(.milliseconds(2)) { self.awaitQuiet(until: end) }
-    }
+    // MARK: Reports of the driver
 
-    /// Proposes a command, if the log has disk space for it.
-    func propose(
-        _ command: [UInt8], term: Term, completion: @escaping RaftCore.Committed
-    ) throws(ProposalRejection) {
-        let size = try self.core.sizeToPrepare(for: command, term: term)
-        let isPrepared: Bool
-        do throws(LogError) {
-            isPrepared = try self.storage.log.isPrepared(for: size)
-        } catch {
-            throw self.core.rejection(because: error, size: size, now: self.instant)
+    /// Checks the work before its messages are sent. The driver is locked.
+    private func check(_ work: RaftCore.Work, of raft: Raft) {
+        let term = raft.role == .leader ? raft.term : nil
+        if exchange(&self.leadingTerm, with: term) != term, term != nil, self.isAlive {
+            self.trace("is the leader in term \(raft.term)")
+            self.cluster.elected(raft)
         }
-        // In a real node, the thread would wait for the disk. Here, the database tries again.
-        guard isPrepared else {
-            self.core.waitedForSpace(now: self.instant)
-            throw .queueFull
+        if !work.items.isEmpty { self.cluster.checks.committed(work.items.compactMap(\.entry), on: raft) }
+    }
+
+    private func noticed(_ notice: RaftCore.Notice) {
+        self.cluster.checks.count("notices \("\(notice)".prefix { $0 != "(" })")
+        guard case .restored(self.id, _) = notice, !self.host.hasLostData else { return }
+        self.cluster.checks.report("node \(self.id) raises a false alarm: it has lost data")
+    }
+
+    private func failed(_ reason: String) {
+        // The disks report their faults to `fail`, before the installation learns of them.
+        if self.isAlive, !self.isEnding, self.isApplying || self.installer?.isRunning == true {
+            self.cluster.checks.report("node \(self.id) stops without a fault: \(reason)")
         }
-        try self.core.propose(command, term: term, now: self.instant, completion: completion)
-    }
-
-    /// The index up to which this node's log is guaranteed to keep its entries after a crash.
-    var durableIndex: LogIndex { min(self.storage.log.durableIndex, self.core.storage.durableLimit) }
-
-    /// Whether this node is the leader and has applied all entries of earlier terms.
-    var isServing: Bool {
-        guard let term = self.lease.term else { return false }
-        return self.database.servingTerm == term || self.cluster.defect == .leaseBeforeApplied
-    }
-
-    /// Whether this node may serve a linearizable read from its current state.
-    var holdsLease: Bool {
-        self.isServing
-            && self.lease.isValid(at: self.cluster.defect == .leaseJudgedAtTick ? self.lastTick : self.instant)
-    }
-
-    /// Asks a majority whether this node is still the leader.
-    func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) {
-        self.handle(.read { index in completion(index != nil && self.isServing) })
-    }
-
-    /// Calls `completion` with `true` once this node has applied all entries that were committed before this call, or
-    /// with `false` if it cannot confirm that.
-    func confirmFreshness(_ completion: @escaping @Sendable (Bool) -> Void) {
-        self.freshness.confirm(within: .zero, leader: self.leaderToAsk) { result in
-            if case .success = result { completion(true) } else { completion(false) }
-        }
-    }
-
-    /// The node to ask for a read index, or `nil` if this node is the leader or does not know the leader.
-    private var leaderToAsk: NodeID? {
-        let leader = self.core.raft.leader
-        return leader == self.id ? nil : leader
-    }
-
-    /// Records that the database has applied all entries up to an index.
-    func applied(through index: LogIndex) { self.freshness?.applied(through: index) }
-
-    // MARK: Messages
-
-    func receive(_ message: NodeMessage, from sender: NodeID) {
-        switch message {
-        case .raft(let message): self.handle(.message(message, from: sender))
-        case .snapshot(let message): self.receive(message, from: sender)
-        case .readIndex(.request(let context)):
-            self.handle(.readers(of: sender) { self.send(.result(context: context, index: $0), to: sender) })
-        case .readIndex(.result(let context, let index)):
-            self.freshness.received(index, for: context)
-            self.freshness.applied(through: self.database.applied)
-        }
-    }
-
-    func trace(_ what: @autoclosure () -> String) { self.cluster.trace(self.id, what()) }
-
-    func send(_ message: NodeMessage, to peer: NodeID) { self.cluster.send(message, from: self.id, to: peer) }
-
-    func send(_ messages: [Envelope]) {
-        if let connections = self.connections { return connections.send(messages) }
-        for envelope in messages { self.send(.raft(envelope.message), to: envelope.to) }
-    }
-
-    func send(_ message: ReadIndexMessage, to peer: NodeID) {
-        if let connections = self.connections { return connections.send(message, to: peer) }
-        self.send(.readIndex(message), to: peer)
+        self.fail(reason)
     }
 
     /// Handles a storage failure. The node sends no more messages, and its process ends after a delay.
     func fail(_ reason: String) {
-        guard !self.isEnding else { return }
+        guard self.isAlive, !self.isEnding, let driver = self.madeDriver else { return }
         self.isEnding = true
         self.trace("has failed: \(reason)")
         self.cluster.checks.count("disk failures")
-        self.handle(.failed(reason))
+        driver.append(.failed(reason))
         self.after(.zero...(.seconds(1))) { self.cluster.crash(self.host, power: false) }
     }
-}
 
-/// Sends the messages with which `Freshness` requests read indexes. The node sends all other messages itself.
-///
-/// `@unchecked Sendable`: A simulation runs one event at a time.
-private final class SimulatedTransport: RaftTransport, @unchecked Sendable {
-    private unowned let node: Node
-
-    init(node: Node) { self.node = node }
-
-    func send(_ envelopes: [Envelope]) { self.node.send(envelopes) }
-    func update(_ configuration: Configuration) {}
-    func send(_ message: ReadIndexMessage, to node: NodeID) { self.node.send(message, to: node) }
+    func trace(_ what: @autoclosure () -> String) { self.cluster.trace(self.id, what()) }
 }

@@ -81,8 +81,8 @@ package struct Plan: Sendable {
     package var shape = DatabaseShape()
     /// Whether the nodes run the real engine instead of a model of it.
     package var usesEngine = false
-    /// Whether nodes exchange messages over connections, which run the code of real nodes. Otherwise, the network
-    /// passes messages as values, which is faster.
+    /// Whether nodes exchange all messages over connections. Otherwise, only snapshots use them, and the network passes
+    /// the other messages as values, which is faster.
     package var usesConnections = false
     /// The duration of the run before all faults stop.
     package var duration = VirtualTime.seconds(40)
@@ -145,7 +145,7 @@ package struct Plan: Sendable {
         settings.memberTimeout = self.memberTimeout
         settings.trailingEntries = self.trailingEntries
         settings.lowSpace = self.log.segmentSize / 2
-        if self.usesEngine { settings.deletionReserve = self.log.deletionReserve }
+        settings.maximumBatchSize = self.log.maximumBatchSize / 2
         return settings
     }
 

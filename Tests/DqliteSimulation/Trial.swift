@@ -53,6 +53,7 @@ package struct Trial {
         let nodes = cluster.hosts.map { "node \($0.id): " + ($0.node?.summary ?? "down") }
         // End the simulated processes, because their engines keep files open.
         for host in cluster.hosts { host.end() }
+        for host in cluster.hosts { host.directory.removeFiles() }
         return Result(
             seed: cluster.seed, violation: cluster.checks.violation, time: cluster.now,
             convergence: self.convergence, counts: cluster.checks.counts, digest: cluster.checks.digest,
@@ -68,7 +69,7 @@ package struct Trial {
             cluster.stopFaults()
         } else {
             self.converge()
-            guard !cluster.checks.hasViolation, let raft = cluster.leader?.node?.core.raft else { return }
+            guard !cluster.checks.hasViolation, let raft = cluster.leader?.node?.raft else { return }
             voters = cluster.hosts.filter { raft.configuration.isVoter($0.id) }
             cluster.resumeClients()
         }
@@ -103,14 +104,14 @@ package struct Trial {
         guard self.cluster.areClientsIdle else { return "a client is still waiting for a response" }
         guard let leader = self.cluster.leader?.node else { return "there is no leader" }
         let committed = self.cluster.checks.committedIndex
-        guard leader.core.raft.commitIndex == committed, leader.core.raft.lastIndex == committed else {
-            return "the leader has committed \(leader.core.raft.commitIndex) of \(committed) entries"
+        guard leader.raft.commitIndex == committed, leader.raft.lastIndex == committed else {
+            return "the leader has committed \(leader.raft.commitIndex) of \(committed) entries"
         }
-        for server in leader.core.raft.configuration.servers where server.role != .spare {
+        for server in leader.raft.configuration.servers where server.role != .spare {
             guard let node = self.cluster.hosts[Int(server.id.rawValue) - 1].node else {
                 return "node \(server.id) is down"
             }
-            if server.awaitsVote || node.core.raft.isDamaged || node.core.raft.isRestored || node.host.hasDamagedModel {
+            if server.awaitsVote || node.raft.isDamaged || node.raft.isRestored || node.host.hasDamagedModel {
                 return "node \(server.id) is not repaired"
             }
             if let difference = node.database.difference(at: committed) { return difference }
@@ -138,7 +139,7 @@ package struct Trial {
 
     private func checkDatabases() {
         guard let leader = self.cluster.leader?.node else { return }
-        for server in leader.core.raft.configuration.servers where server.role != .spare {
+        for server in leader.raft.configuration.servers where server.role != .spare {
             self.cluster.hosts[Int(server.id.rawValue) - 1].node?.database.checkAtEnd()
         }
     }

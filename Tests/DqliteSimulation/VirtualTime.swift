@@ -17,3 +17,7 @@ package struct VirtualTime: Hashable, Comparable, Sendable, CustomStringConverti
         return "\(self.microseconds / 1_000_000)." + String(repeating: "0", count: 6 - fraction.count) + fraction
     }
 }
+
+extension VirtualTime {
+    init(_ duration: Duration) { self.init(microseconds: Int(duration / .microseconds(1))) }
+}

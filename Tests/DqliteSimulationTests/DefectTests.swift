@@ -8,11 +8,7 @@ import Testing
 ///
 /// The tests run one at a time to leave processor cores for other tests.
 @Suite(.serialized) struct DefectTests {
-    @Test(
-        arguments: [
-            .leaseJudgedAtTick, .syncsNothing, .forgetsVotes, .overlayBeforeOwnEntry, .checkpointBeyondDurable,
-            .doneBeforeSync, .snapshotWithoutIntent, .keepsIdentity,
-        ] as [Defect])
+    @Test(arguments: [.syncsNothing, .forgetsVotes, .doneBeforeSync, .keepsIdentity] as [Defect])
     func simulationFindsDefect(_ defect: Defect) async {
         let search = await onOwnThread { DefectSearch(defect, seeds: 100) }
         #expect(search.found != nil)
@@ -20,7 +16,7 @@ import Testing
             search.unexpected?.violation == nil, "seed \(search.unexpected?.seed ?? 0) also fails without the defect")
     }
 
-    @Test(arguments: [.doneBeforeSync, .releasesTooMuch] as [Defect])
+    @Test(arguments: [.doneBeforeSync] as [Defect])
     func simulationFindsDefectWithTheEngine(_ defect: Defect) async {
         let search = await onOwnThread { DefectSearch(defect, seeds: 100, usesEngine: true) }
         #expect(search.found != nil)
@@ -32,7 +28,14 @@ import Testing
         @Test(arguments: [.acknowledgesBeforeDurable, .usesCommittedConfiguration] as [Defect])
         func simulationFindsDefectPlantedInRaft(_ defect: Defect) async { await self.simulationFindsDefect(defect) }
 
-        @Test(arguments: [.respondsBeforeCommit, .trustsReadOnly, .skipsVerification] as [Defect])
+        @Test(
+            arguments: [.leaseJudgedAtTick, .overlayBeforeOwnEntry, .checkpointBeyondDurable, .snapshotWithoutIntent]
+                as [Defect])
+        func simulationFindsDefectPlantedInTheDriver(_ defect: Defect) async {
+            await self.simulationFindsDefect(defect)
+        }
+
+        @Test(arguments: [.respondsBeforeCommit, .releasesTooMuch, .trustsReadOnly, .skipsVerification] as [Defect])
         func simulationFindsDefectPlantedInTheEngine(_ defect: Defect) async {
             await self.simulationFindsDefectWithTheEngine(defect)
         }

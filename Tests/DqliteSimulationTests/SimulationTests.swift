@@ -35,7 +35,7 @@ import Testing
         for event in [
             "checkpoints", "elections", "kills", "leadership transfers", "membership changes", "pauses",
             "power failures",
-            "reads by followers", "reads by lease", "reads by read index", "snapshots installed", "transactions",
+            "reads on any node", "reads by lease", "reads by read index", "snapshots installed", "transactions",
         ] + (usesEngine ? ["parts"] : []) {
             #expect(counts[event, default: 0] > 0 || seeds.count < 6, "no \(event)")
         }

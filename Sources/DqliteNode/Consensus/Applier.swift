@@ -4,6 +4,20 @@ import DqliteThreads
 import NIOCore
 import Synchronization
 
+/// The calls of an ``Applier`` to its engine; see `Engine`. The simulator also has a model of it.
+package protocol ApplierEngine: AnyObject, Sendable {
+    var appliedIndex: LogIndex { get }
+    var recoveryTarget: LogIndex { get }
+    func attempt(_ entry: Entry) throws(EngineError) -> Obstacle?
+    func skip(_ index: LogIndex)
+    func takeUnappliedBatch() -> Bool
+    func finishRecoveryOnce() throws(EngineError)
+    func lead(in term: Term)
+    func stepDown()
+}
+
+extension Engine: ApplierEngine {}
+
 /// Applies committed entries to the engine, one at a time and in log order.
 ///
 /// The pages of entries that this node has proposed are already in memory, so the thread that learns of the commit also
@@ -42,7 +56,7 @@ package final class Applier: Sendable {
         var items = CircularBuffer<Item>()
         var isDraining = false
         var isStopped = false
-        var engine: Engine?
+        var engine: (any ApplierEngine)?
         /// Why the first item waits, or `nil` if it does not.
         var obstacle: Obstacle?
         /// The index up to which redo must continue before clients may use the engine.
@@ -92,8 +106,8 @@ package final class Applier: Sendable {
         self.state.withLock { $0.redoEnd = end }
     }
 
-    func start(_ engine: Engine) throws(DqliteNodeError) {
-        self.state.withLock { $0.engine = engine }
+    /// Starts the applier's thread.
+    func start() throws(DqliteNodeError) {
         guard self.threads.start({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
     }
 
@@ -120,8 +134,8 @@ package final class Applier: Sendable {
         }
     }
 
-    /// Continues with a new engine, which has all entries up to `applied`.
-    package func use(_ engine: Engine, applied: LogIndex) {
+    /// Continues with an engine that has all entries up to `applied`.
+    package func use(_ engine: any ApplierEngine, applied: LogIndex) {
         self.appliedIndex.store(applied.rawValue, ordering: .releasing)
         self.state.withLock { state in
             // Drop entries that the new engine already has.
@@ -140,6 +154,14 @@ package final class Applier: Sendable {
 
     /// Adds an item to the queue. Do not call this concurrently. Call ``drain()`` afterwards.
     package func append(_ item: Item) { self.state.withLock { $0.items.append(item) } }
+
+    #if PlantedDefects
+        /// Lets the engine lead after the waiting items, although the first entry of the term is not committed.
+        func leadEarly(in term: Term) {
+            let index = self.state.withLock { $0.items.compactMap(\.entry).last?.index } ?? self.applied
+            self.append(.lead(Entry(index: index, term: term, kind: .barrier, data: [])))
+        }
+    #endif
 
     /// Processes items until one may block, and leaves the rest to the applier's thread.
     func drain() {
@@ -175,7 +197,7 @@ package final class Applier: Sendable {
     /// - Returns: `false` if no item was processed, for example because the next one may block, or has met an
     ///   ``obstacle``.
     package func performNext(mayWait: Bool) -> Bool {
-        let next = self.state.withLock { state -> (Item, Engine)? in
+        let next = self.state.withLock { state -> (Item, any ApplierEngine)? in
             guard state.hasWork, let engine = state.engine, mayWait || !(state.items.first?.mayWait ?? true) else {
                 return nil
             }
@@ -197,7 +219,7 @@ package final class Applier: Sendable {
     }
 
     /// - Returns: The reason why the item has to be processed again, or `nil` if it is done.
-    private func perform(_ item: Item, _ engine: Engine) -> Obstacle? {
+    private func perform(_ item: Item, _ engine: any ApplierEngine) -> Obstacle? {
         if let entry = item.entry { self.newest.raise(to: entry.index) }
         switch item {
         case .own(let entry, let completion):
@@ -234,7 +256,7 @@ package final class Applier: Sendable {
 
     /// Ends a leadership whose end is queued behind an entry that waits, so that its clients go to the new leader. The
     /// entries of that term are applied later, like those of another leader.
-    private func stepDownEarly(_ engine: Engine) {
+    private func stepDownEarly(_ engine: any ApplierEngine) {
         let completions = self.state.withLock { state -> [RaftCore.Committed]? in
             guard let end = state.items.lastIndex(where: { $0.entry == nil }) else { return nil }
             var (items, completions) = (CircularBuffer<Item>(), [RaftCore.Committed]())
@@ -250,7 +272,7 @@ package final class Applier: Sendable {
         if let completions { self.stepDown(engine, completions) }
     }
 
-    private func stepDown(_ engine: Engine?, _ completions: [RaftCore.Committed]) {
+    private func stepDown(_ engine: (any ApplierEngine)?, _ completions: [RaftCore.Committed]) {
         self.servingTerm.store(0, ordering: .releasing)
         engine?.stepDown()
         for completion in completions { completion(.failure(.leadershipLost)) }

@@ -6,7 +6,7 @@ package import DqliteRaft
 package struct ClusterView: Hashable, Sendable {
     var term = Term.zero
     var role = RaftRole.follower
-    var leader: NodeID?
+    package var leader: NodeID?
     var configuration = Configuration()
     var configurationIndex = LogIndex.zero
 

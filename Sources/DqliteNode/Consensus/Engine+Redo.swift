@@ -1,21 +1,27 @@
-import DqliteEngine
+package import DqliteEngine
 import DqliteLog
-import DqliteRaft
+package import DqliteRaft
 
 extension Engine {
-    /// How long redo waits for one entry. After that, the node starts, so that it votes and reports the problem.
-    private static let redoPatience = Duration.seconds(3)
+    /// Applies the entries up to `last` like ``redo(_:through:patience:)``, and finishes the recovery if it can. After
+    /// a snapshot, the log may still lack entries that the files contain partially. The ``Applier`` then finishes it.
+    package func recover(from log: any MemberLog, through last: LogIndex, patience: Duration = .seconds(3)) throws {
+        let isRedone = try self.redo(log, through: last, patience: patience)
+        if isRedone, self.recoveryTarget <= last { try self.finishRecovery() }
+    }
 
     /// Applies all entries up to an index that is known to be committed, because the database files may lack the pages
     /// of these entries. Blocks on disk I/O.
     ///
+    /// - Parameter patience: How long to wait for one entry. After that, the node starts, so that it votes and reports
+    ///   the problem.
     /// - Returns: `false` if an entry has to wait. The ``Applier`` then continues after ``appliedIndex``.
     @discardableResult
-    func redo(_ log: Log, through last: LogIndex) throws -> Bool {
+    func redo(_ log: any MemberLog, through last: LogIndex, patience: Duration = .seconds(3)) throws -> Bool {
         struct Postponed: Error {}
         do {
             try log.forEachEntry(through: last) { entry in
-                let end = ContinuousClock.now + Self.redoPatience
+                let end = ContinuousClock.now + patience
                 while let obstacle = try self.attempt(entry) {
                     // A node must not start with data that only a newer version can read (rule 43).
                     guard entry.isApplicable else { return try self.apply(entry) }
@@ -33,7 +39,7 @@ extension Engine {
     }
 }
 
-extension Log {
+extension MemberLog {
     /// Calls `body` with all entries up to an index, in order. Blocks on disk I/O.
     func forEachEntry(through last: LogIndex, _ body: (Entry) throws -> Void) throws {
         var index = self.firstIndex

@@ -7,8 +7,8 @@ import NIOCore
 /// The consensus part of a node as a value: Raft, its writes, and the operations that wait for it.
 ///
 /// It receives events and the time, and returns what to do. It does not read a clock, perform I/O, or use locks.
-/// ``RaftDriver`` runs it in a node, and `Tests/DqliteSimulation` runs it in simulated time. After each call of
-/// ``handle(_:now:)``, ``advance(to:)``, or another method that may change Raft, the owner must do the following:
+/// ``RaftDriver`` runs it. After each call of ``handle(_:now:)``, ``advance(to:)``, or another method that may change
+/// Raft, the owner must do the following:
 ///
 /// 1. Perform the work that ``nextWork(now:)`` returns, and the steps of ``storage``, until there are none left.
 /// 2. Perform the actions that ``takeActions(now:)`` returns. These may lead to new events.
@@ -29,6 +29,8 @@ package struct RaftCore: Sendable {
         package var deletionReserve = 0
         /// The space for database files below which a node removes old entries, and a leader looks for a successor.
         package var lowSpace = 32 << 20
+        /// The maximum size of the entries that the log receives at once, in bytes.
+        package var maximumBatchSize = 32 << 20
 
         package init(raft: RaftSettings, commitTimeout: Duration) {
             self.raft = raft
@@ -165,7 +167,7 @@ package struct RaftCore: Sendable {
     }
 
     package internal(set) var raft: Raft
-    package var storage = RaftStorage()
+    package var storage: RaftStorage
     let settings: Settings
     /// The term in which this node is the leader, or `nil` if it is not.
     package private(set) var leadingTerm: Term?
@@ -226,6 +228,7 @@ package struct RaftCore: Sendable {
     package init(raft: Raft, settings: Settings, now: MonotonicInstant) {
         self.raft = raft
         self.settings = settings
+        self.storage = RaftStorage(maximumBatchSize: settings.maximumBatchSize)
         self.nextTick = now + settings.raft.tickInterval
     }
 

@@ -1,9 +1,9 @@
-import DqliteEngine
+package import DqliteEngine
 import DqliteLog
 import DqliteProtocol
-import DqliteRaft
+package import DqliteRaft
 import DqliteThreads
-import Logging
+package import Logging
 import Synchronization
 
 /// Runs ``RaftCore`` with the clock, the log, and the network. The driver passes events to the core, and performs its
@@ -12,31 +12,38 @@ import Synchronization
 /// One lock protects the core. A thread that proposes a command also processes the resulting actions. A thread that
 /// delivers a message or a log completion does the same if the lock is free and no disk I/O is needed. Otherwise, it
 /// leaves the event to the driver's thread, because it must not block.
-final class RaftDriver: Replicator {
+///
+/// The simulator starts no threads. It calls ``begin(_:)`` instead of ``start(_:)``, and then ``step(isDue:)``.
+package final class RaftDriver: Replicator {
     /// Callbacks of the driver to its node. They are called on any thread and must not block.
-    struct Delegate: Sendable {
+    package struct Delegate: Sendable {
         /// Called with the reason when the node has to stop.
         var failed: @Sendable (String) -> Void
         var viewChanged: @Sendable (ClusterView) -> Void = { _ in }
         /// Called when the node starts or stops serving clients.
         var servingChanged: @Sendable (Bool) -> Void = { _ in }
-        var snapshotNeeded: @Sendable (NodeID) -> Void
+        var snapshotNeeded: @Sendable (NodeID) -> Void = { _ in }
         var streamDropped: @Sendable (UInt64) -> Void = { _ in }
         /// Called, perhaps repeatedly, if snapshots from the leaders of terms before this one are useless.
         var abandonSnapshots: @Sendable (_ before: Term) -> Void = { _ in }
         /// Called once after ``RaftCore/Event/damaged``, when the cluster no longer needs this node's log and vote.
-        var mayReplaceData: @Sendable () -> Void = {}
+        package var mayReplaceData: @Sendable () -> Void = {}
+        package var noticed: @Sendable (RaftCore.Notice) -> Void = { _ in }
+        /// Called under the driver's lock, before the driver performs the work.
+        package var willPerform: (@Sendable (RaftCore.Work, Raft) -> Void)?
     }
 
     let id: NodeID
-    let log: Log
-    let applier: Applier
+    let log: any MemberLog
+    package let applier: Applier
     private let settings: RaftCore.Settings
-    private let delegate: Delegate
+    let delegate: Delegate
     private let transport: any RaftTransport
-    private let logger: Logger
+    let logger: Logger
+    /// The clock of a simulation, or `nil` for that of the system.
+    private let clock: (@Sendable () -> MonotonicInstant)?
     private let core: Mutex<RaftCore>
-    private let inbox: Inbox
+    private let inbox: DriverInbox
     private let threads = ThreadOwner()
     private let published: Mutex<ClusterView>
     private let lease = PublishedLease()
@@ -48,17 +55,22 @@ final class RaftDriver: Replicator {
     private let ticks = Atomic<UInt64>(0)
     /// The number of ticks after which a log that could not allocate space tries again.
     private static let ticksPerAllocation: UInt64 = 4
-    private let engines: EngineSlot
+    private let engines: any DriverEngine
     let freshness: Freshness
     /// Whether the node serves no clients, because its databases have never been compared with other copies (rule 45).
     let awaitsComparison = Atomic<Bool>(false)
+    #if PlantedDefects
+        private let planted = Mutex<(defect: DriverDefect?, lastTick: MonotonicInstant?)>((nil, nil))
+    #endif
 
     /// - Parameters:
     ///   - start: The state of the log and the databases.
-    ///   - engines: The slot with the engine that applies committed entries.
-    init(
-        id: NodeID, settings: RaftCore.Settings, log: Log, start: Raft.Start, engines: EngineSlot,
-        newest: NewestIndex = NewestIndex(), transport: any RaftTransport, delegate: Delegate, logger: Logger
+    ///   - engines: The current engine, which applies committed entries.
+    package init(
+        id: NodeID, settings: RaftCore.Settings, log: any MemberLog, start: Raft.Start, engines: any DriverEngine,
+        newest: NewestIndex = NewestIndex(), transport: any RaftTransport, delegate: Delegate, logger: Logger,
+        clock: (@Sendable () -> MonotonicInstant)? = nil,
+        randomness: any RandomNumberGenerator & Sendable = SystemRandomNumberGenerator()
     ) {
         self.id = id
         self.log = log
@@ -66,15 +78,17 @@ final class RaftDriver: Replicator {
         self.delegate = delegate
         self.transport = transport
         self.logger = logger
+        self.clock = clock
         self.engines = engines
-        let inbox = Inbox()
+        let inbox = DriverInbox()
         self.inbox = inbox
-        let freshness = Freshness(transport: transport)
+        var randomness = randomness
+        let freshness = Freshness(transport: transport, clock: clock ?? { .now }, firstContext: randomness.next() >> 1)
         self.freshness = freshness
-        let now = MonotonicInstant.now
+        let now = clock?() ?? .now
         let raft = Raft(
-            id: id, settings: settings.raft, start: start, reader: LogReader(log: log),
-            randomness: SystemRandomNumberGenerator(), now: now)
+            id: id, settings: settings.raft, start: start, reader: LogReader(log: log), randomness: randomness,
+            now: now)
         self.applier = Applier(
             applied: raft.commitIndex, newest: newest, servingChanged: delegate.servingChanged, failed: delegate.failed
         ) { index in
@@ -85,7 +99,7 @@ final class RaftDriver: Replicator {
         }
         var settings = settings
         settings.deletionReserve = log.deletionReserve
-        log.limitAllocations { [weak engines] in engines?.engine?.space.allowsLog($0) ?? true }
+        log.limitAllocations { [weak engines] in engines?.space?.allowsLog($0) ?? true }
         self.core = Mutex(RaftCore(raft: raft, settings: settings, now: now))
         self.published = Mutex(ClusterView())
         #if PlantedDefects
@@ -93,7 +107,27 @@ final class RaftDriver: Replicator {
         #endif
     }
 
+    #if PlantedDefects
+        package func plant(_ defect: DriverDefect?, inRaft defects: RaftDefects) {
+            self.planted.withLock { $0.defect = defect }
+            self.core.withLock { $0.raft.defects = defects }
+        }
+
+        var defect: DriverDefect? { self.planted.withLock { $0.defect } }
+    #endif
+
+    private var now: MonotonicInstant { self.clock?() ?? .now }
+
+    /// Begins to apply entries to an engine, and starts the threads of the driver and the applier.
     func start(_ engine: Engine) throws(DqliteNodeError) {
+        // Do this first. Otherwise, the thread could take the first view, and publish it after this method returns.
+        self.begin(engine)
+        try self.applier.start()
+        guard self.threads.start({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
+    }
+
+    /// Performs the first work.
+    package func begin(_ engine: any ApplierEngine) {
         // Damage that a reader finds fails no write, so an idle node would not notice it otherwise.
         self.log.whenDamaged { [weak self] in self?.inbox.append(.failed($0.description)) }
         let redone = max(engine.appliedIndex, self.log.firstIndex.previous)
@@ -101,14 +135,12 @@ final class RaftDriver: Replicator {
             self.applier.continueRedo(after: redone)
             self.core.withLock { $0.continueRedo(after: redone) }
         }
-        try self.applier.start(engine)
-        // Do this first. Otherwise, the thread could take the first view, and publish it after this method returns.
+        self.applier.use(engine, applied: self.applier.applied)
         self.work { _, _ in }
-        guard self.threads.start({ self.run() }) else { throw DqliteNodeError(.engine, "cannot start a thread") }
     }
 
     /// Steps down if this node is the leader, and waits for the threads of the driver and the applier.
-    func stop() {
+    package func stop() {
         self.inbox.stop()
         self.work { core, _ in core.stop() }
         self.threads.join()
@@ -118,14 +150,28 @@ final class RaftDriver: Replicator {
     // MARK: Events
 
     /// Processes an event immediately if that needs no disk I/O, and on the driver's thread otherwise.
-    func append(_ event: RaftCore.Event) { if !self.handleImmediately(event) { self.inbox.append(event) } }
+    package func append(_ event: RaftCore.Event) { if !self.handleImmediately(event) { self.inbox.append(event) } }
+
+    /// Processes a message from another node.
+    package func received(_ message: PeerMessage, from node: NodeID) {
+        switch message {
+        case .raft(let message): self.append(.message(message, from: node))
+        case .readIndex(.request(let context)):
+            self.append(
+                .readers(of: node) { [transport] in transport.send(.result(context: context, index: $0), to: node) })
+        case .readIndex(.result(let context, let index)):
+            self.freshness.received(index, for: context)
+            self.freshness.applied(through: self.applier.applied)
+        case .part, .round: break
+        }
+    }
 
     private func handleImmediately(_ event: RaftCore.Event) -> Bool {
         guard event.mayBePrompt, self.inbox.isIdle else { return false }
         var result: (actions: RaftCore.Actions, deadline: MonotonicInstant)?
         _ = self.core.withLockIfAvailable { core in
             guard core.isPrompt(event) else { return }
-            let now = MonotonicInstant.now
+            let now = self.now
             core.handle(event, now: now)
             self.performWork(&core, now: now, mayWait: false)
             let actions = core.takeActions(now: now)
@@ -141,7 +187,7 @@ final class RaftDriver: Replicator {
     /// Changes the core, and performs the resulting work and actions.
     private func work(_ body: (inout RaftCore, _ now: MonotonicInstant) -> Void) {
         let (actions, deadline) = self.core.withLock { core in
-            let now = MonotonicInstant.now
+            let now = self.now
             body(&core, now)
             self.performWork(&core, now: now, mayWait: true)
             let actions = core.takeActions(now: now)
@@ -153,21 +199,30 @@ final class RaftDriver: Replicator {
     }
 
     private func run() {
-        var deadline = MonotonicInstant.now
-        while let events = self.inbox.wait(until: deadline) {
-            self.wakeTime.store(.min, ordering: .relaxed)
-            self.work { core, now in
-                for event in events { core.handle(event, now: now) }
-                core.obstacle = self.applier.obstacle
-                core.advance(to: now)
-                // Continue writes that would have blocked the thread that caused them.
-                self.write(&core, mayWait: true)
-            }
-            deadline = self.core.withLock { core in
-                let deadline = Self.deadline(of: core)
-                self.wakeTime.store(deadline.nanoseconds, ordering: .relaxed)
-                return deadline
-            }
+        var deadline = self.now
+        while let events = self.inbox.wait(until: deadline) { deadline = self.process(events) }
+    }
+
+    /// Does what the driver's thread would do now.
+    ///
+    /// - Parameter isDue: Whether the last deadline has passed.
+    /// - Returns: The next deadline, or `nil` if the thread would still wait.
+    package func step(isDue: Bool) -> MonotonicInstant? { self.inbox.take(isDue: isDue).events.map(self.process) }
+
+    /// Processes events and the time, and returns the next deadline.
+    private func process(_ events: [RaftCore.Event]) -> MonotonicInstant {
+        self.wakeTime.store(.min, ordering: .relaxed)
+        self.work { core, now in
+            for event in events { core.handle(event, now: now) }
+            core.obstacle = self.applier.obstacle
+            core.advance(to: now)
+            // Continue writes that would have blocked the thread that caused them.
+            self.write(&core, mayWait: true)
+        }
+        return self.core.withLock { core in
+            let deadline = Self.deadline(of: core)
+            self.wakeTime.store(deadline.nanoseconds, ordering: .relaxed)
+            return deadline
         }
     }
 
@@ -192,8 +247,14 @@ final class RaftDriver: Replicator {
     /// - Parameter mayWait: Whether writes may block on disk I/O. Otherwise, some may be left to the driver's thread.
     private func performWork(_ core: inout RaftCore, now: MonotonicInstant, mayWait: Bool) {
         core.handle(.applied(self.applier.applied), now: now)
-        core.note(self.log.space, forFiles: self.engines.engine?.space.available)
+        core.note(self.log.space, forFiles: self.engines.space?.available)
         while let work = core.nextWork(now: now) {
+            self.delegate.willPerform?(work, core.raft)
+            #if PlantedDefects
+                if self.defect == .overlayBeforeOwnEntry, let term = core.leadingTerm, term != self.lease.term {
+                    self.applier.leadEarly(in: term)
+                }
+            #endif
             // Do this before sending the messages, because some of them let another node become the leader.
             self.lease.publish(core)
             if let configuration = work.configuration { self.transport.update(configuration) }
@@ -219,6 +280,11 @@ final class RaftDriver: Replicator {
                 }
             }
             core.finishedStep(result)
+            #if PlantedDefects
+                if self.defect == .durableWhenAccepted, case (.success, .append(_, let write?)) = (result, step) {
+                    self.inbox.append(.persisted(write))
+                }
+            #endif
         }
         self.durableLimit.store(core.storage.durableLimit.rawValue, ordering: .releasing)
     }
@@ -234,42 +300,42 @@ final class RaftDriver: Replicator {
             }
             if isNewest { self.delegate.viewChanged(view) }
         }
-        if actions.resumesWrites { self.engines.engine?.resumeWrites() }
-        if actions.pausesWrites { self.pauseWrites() }
+        if actions.resumesWrites { self.engines.resumeWrites() }
+        if actions.pausesWrites {
+            self.engines.pauseWrites(atMost: self.settings.electionTimeout, on: self.threads) { [weak self] in
+                self?.append(.quiesced($0))
+            }
+        }
         for done in actions.done { done() }
         for node in actions.snapshotsNeeded { self.delegate.snapshotNeeded(node) }
         for stream in actions.droppedStreams { self.delegate.streamDropped(stream) }
         if let term = actions.abandonsSnapshotsBefore { self.delegate.abandonSnapshots(term) }
-        for notice in actions.notices { self.logger.log(notice, self.transport) }
+        for notice in actions.notices {
+            self.logger.log(notice, self.transport)
+            self.delegate.noticed(notice)
+        }
         if let failure = actions.failure { self.delegate.failed(failure) }
         if actions.mayReplaceData { self.delegate.mayReplaceData() }
         guard actions.hasTicked else { return }
+        #if PlantedDefects
+            if self.defect == .leaseJudgedAtTick { self.planted.withLock { $0.lastTick = self.now } }
+        #endif
         self.freshness.tick(applied: self.applier.applied, leader: self.leaderToAsk)
-        self.engines.engine?.space.update(logClaim: self.log.space.claim, onOthers: actions.spaceOnOthers)
+        self.engines.space?.update(logClaim: self.log.space.claim, onOthers: actions.spaceOnOthers)
         if self.ticks.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.ticksPerAllocation) {
             self.log.retryAllocation()
         }
-    }
-
-    /// Lets the engine finish its transactions, on another thread.
-    private func pauseWrites() {
-        let limit = self.settings.raft.tickInterval * self.settings.raft.electionTicks
-        let hasBegun = self.threads.start { [weak self, engines = self.engines] in
-            let isQuiet = engines.engine?.pause(atMost: limit) ?? false
-            self?.append(.quiesced(isQuiet))
-        }
-        if !hasBegun { self.append(.quiesced(false)) }
     }
 
     /// Stops writing to the log, because a snapshot is about to replace it.
     func prepareForInstallation() { self.work { core, now in core.handle(.installing, now: now) } }
 
     /// Reads the state of the core. Blocks while another thread uses the disk for it.
-    func inspect<Value: Sendable>(_ body: (RaftCore) -> Value) -> Value { self.core.withLock { body($0) } }
+    package func inspect<Value: Sendable>(_ body: (RaftCore) -> Value) -> Value { self.core.withLock { body($0) } }
 
     // MARK: Replicator
 
-    func propose(
+    package func propose(
         _ command: [UInt8], term: Term,
         completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
     ) throws(ProposalRejection) {
@@ -277,6 +343,9 @@ final class RaftDriver: Replicator {
             var missing: Int?
             var rejection: ProposalRejection?
             self.work { core, now in
+                #if PlantedDefects
+                    let term = self.defect == .overlayOutlivesTerm ? core.raft.term : term
+                #endif
                 do throws(ProposalRejection) {
                     let size = try core.sizeToPrepare(for: command, term: term)
                     do throws(LogError) {
@@ -305,17 +374,22 @@ final class RaftDriver: Replicator {
         }
     }
 
-    var durableIndex: LogIndex {
-        min(self.log.durableIndex, LogIndex(self.durableLimit.load(ordering: .acquiring)))
+    package var durableIndex: LogIndex {
+        #if PlantedDefects
+            if self.defect == .checkpointBeyondDurable { return self.applier.applied }
+        #endif
+        return min(self.log.durableIndex, LogIndex(self.durableLimit.load(ordering: .acquiring)))
     }
 
-    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
+    package func beginCheckpoint(
+        of database: String, through index: LogIndex, digest: UInt64
+    ) throws(ReplicationFailure) {
         try self.mark { () throws(LogError) in
             try self.log.beginCheckpoint(of: database, through: index, digest: digest)
         }
     }
 
-    func endCheckpoint(
+    package func endCheckpoint(
         of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64
     ) throws(ReplicationFailure) {
         try self.mark { () throws(LogError) in
@@ -333,24 +407,39 @@ final class RaftDriver: Replicator {
         }
     }
 
-    func release(through index: LogIndex) { self.append(.release(index)) }
+    package func release(through index: LogIndex) {
+        #if PlantedDefects
+            if self.defect == .releasesTooMuch { return self.append(.release(self.applier.applied)) }
+        #endif
+        self.append(.release(index))
+    }
 
-    func removed(_ database: String) { self.log.deletedDatabase(database) }
+    package func removed(_ database: String) { self.log.deletedDatabase(database) }
 
-    var holdsLease: Bool { self.isServing && self.lease.isValid(at: .now) }
+    package var holdsLease: Bool {
+        #if PlantedDefects
+            if let tick = self.planted.withLock({ $0.lastTick }) {
+                return self.isServing && self.lease.isValid(at: tick)
+            }
+        #endif
+        return self.isServing && self.lease.isValid(at: self.now)
+    }
 
-    func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) {
+    package func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) {
         self.append(.read { [weak self] index in completion(index != nil && self?.isServing ?? false) })
     }
 }
 
 extension RaftDriver: Cluster {
-    var isServing: Bool {
+    package var isServing: Bool {
         guard let term = self.lease.term, !self.awaitsComparison.load(ordering: .relaxed) else { return false }
+        #if PlantedDefects
+            if self.defect == .leaseBeforeApplied { return true }
+        #endif
         return term.rawValue == self.applier.term
     }
 
-    var view: ClusterView { self.published.withLock { $0 } }
+    package var view: ClusterView { self.published.withLock { $0 } }
 
     var appliedIndex: LogIndex { self.applier.applied }
 
@@ -381,7 +470,9 @@ extension RaftDriver: Cluster {
             })
     }
 
-    func confirmFreshness(within bound: Duration, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
+    package func confirmFreshness(
+        within bound: Duration, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
+    ) {
         if self.awaitsComparison.load(ordering: .relaxed) { return completion(.failure(.noFreshness)) }
         if self.isServing {
             if self.holdsLease { return completion(.success(())) }
@@ -402,13 +493,12 @@ extension RaftDriver: Cluster {
     }
 }
 
-/// Contains the current engine of a node. Installing a snapshot replaces the engine.
-final class EngineSlot: Sendable {
-    private let slot = Mutex<Engine?>(nil)
-
-    var engine: Engine? {
-        get { self.slot.withLock { $0 } }
-        set { self.slot.withLock { $0 = newValue } }
+extension RaftDriver.Delegate {
+    /// Creates the delegate of a node that sends and receives snapshots.
+    package init(_ snapshots: Snapshots, failed: @escaping @Sendable (String) -> Void) {
+        self.init(
+            failed: failed, snapshotNeeded: { snapshots.needed(by: $0) }, streamDropped: { snapshots.dropped($0) },
+            abandonSnapshots: { snapshots.abandon(before: $0) })
     }
 }
 
@@ -419,124 +509,6 @@ extension RaftCore.Event {
         switch self {
         case .message(.appendEntries, _), .message(.appendEntriesResult, _), .persisted: true
         default: false
-        }
-    }
-}
-
-extension Logger {
-    fileprivate func log(_ notice: RaftCore.Notice, _ transport: any RaftTransport) {
-        switch notice {
-        case .noMajority(let missing):
-            self.error(
-                """
-                The cluster has no leader, because too many voters are missing; start the silent nodes, or repair \
-                the connections to them; run "dqlite recover" only if their data is lost forever
-                """, metadata: missing.metadata(transport))
-        case .cannotCommit(let missing):
-            self.error(
-                """
-                This leader serves no clients, because too few voters have stored its first entry; start the silent \
-                nodes, and check the disks of those without the entry
-                """, metadata: missing.metadata(transport))
-        case .commitTimedOut(let index):
-            self.error(
-                "Stepping down because a write was not committed in time", metadata: ["dqlite.index": "\(index)"])
-        case .logCannotGrow(let reason):
-            self.error("The log cannot grow, so this node stores no new writes", metadata: ["error": "\(reason)"])
-        case .logCanGrow: self.notice("The log can grow again, and this node stores new writes")
-        case .cannotApply(let reason):
-            self.error(
-                "This node cannot apply a committed entry; it keeps trying, and leaves the leadership to other voters",
-                metadata: ["error": "\(reason)"])
-        case .appliesAgain: self.notice("This node applies committed entries again")
-        case .logStalled: self.error("Transferring the leadership, because the disk of this node makes no progress")
-        case .writesSlowed:
-            self.warning("Log size limit reached; slowing down writes until a lagging member has caught up")
-        case .logLimitReached(let dropped, let size):
-            let members = dropped.map { if case .follower(let id) = $0 { "\(id)" } else { "a snapshot's receiver" } }
-            self.warning(
-                "Log size limit reached; lagging members will need a snapshot",
-                metadata: ["dqlite.members": "\(members.joined(separator: ", "))", "dqlite.log.bytes": "\(size)"])
-        case .restored(let id, let address):
-            self.warning(
-                """
-                The data directory of a member was restored from an old copy, or has lost entries; the member does \
-                not vote until a leader that the other voters elect has brought it up to date
-                """, metadata: ["dqlite.peer": "\(id)", "server.address": "\(address ?? "")"])
-        }
-    }
-}
-
-extension MissingVoters {
-    fileprivate func metadata(_ transport: any RaftTransport) -> Logger.Metadata {
-        let silent = self.silent.map { server, duration in
-            "node \(server.id) at \(server.address) for \(duration.components.seconds) s"
-                + (transport.failure(of: server.id).map { " (\($0))" } ?? "")
-        }
-        func names(_ servers: [Configuration.Server]) -> [String] { servers.map { "node \($0.id) at \($0.address)" } }
-        let lists = [
-            "dqlite.silent": silent, "dqlite.without_data": names(self.replaced),
-            "dqlite.without_entry": names(self.withoutEntry),
-        ]
-        return lists.filter { !$0.value.isEmpty }.mapValues { "\($0.joined(separator: ", "))" }
-    }
-}
-
-/// A queue of events for the driver's thread.
-private final class Inbox: Sendable {
-    private struct State {
-        var events: [RaftCore.Event] = []
-        /// Whether the driver's thread is processing events.
-        var isBusy = false
-        var isWoken = false
-        var isStopped = false
-    }
-
-    private let state = Mutex(State())
-    private let condition = Condition()
-
-    func append(_ event: RaftCore.Event) {
-        let isFirst = self.state.withLock { state in
-            guard !state.isStopped else { return false }
-            state.events.append(event)
-            return state.events.count == 1
-        }
-        if isFirst { self.condition.withLock { self.condition.signal() } }
-    }
-
-    /// Ends the current wait, even if there are no events.
-    func wake() {
-        self.state.withLock { $0.isWoken = true }
-        self.condition.withLock { self.condition.signal() }
-    }
-
-    /// Whether all events have been processed, and the driver has not stopped.
-    var isIdle: Bool { self.state.withLock { $0.events.isEmpty && !$0.isBusy && !$0.isStopped } }
-
-    func stop() {
-        self.state.withLock { $0.isStopped = true }
-        self.condition.withLock { self.condition.signal() }
-    }
-
-    /// Waits until there are events, `instant` has passed, or ``wake()`` is called.
-    ///
-    /// - Returns: The events, which may be none, or `nil` if the driver must stop.
-    func wait(until instant: MonotonicInstant) -> [RaftCore.Event]? {
-        self.condition.withLock {
-            while true {
-                let (events, isWoken, isStopped) = self.state.withLock { state in
-                    defer {
-                        state.events = []
-                        state.isWoken = false
-                    }
-                    state.isBusy = !state.events.isEmpty
-                    return (state.events, state.isWoken, state.isStopped)
-                }
-                if isStopped { return nil }
-                let rest = instant - MonotonicInstant.now
-                if !events.isEmpty || isWoken || rest <= .zero { return events }
-                _ = self.condition.wait(atMost: rest)
-            }
         }
     }
 }

@@ -17,7 +17,7 @@ import Synchronization
 /// deallocated.
 ///
 /// It contains the files `lock` and `identity` and the directories `databases`, `checksums`, and `log`.
-final class DataDirectory: Sendable {
+package final class DataDirectory: Sendable {
     let path: String
     /// The descriptor of the file `lock`, or -1 if a directory that is only read does not contain it.
     private let lock: CInt
@@ -63,7 +63,7 @@ final class DataDirectory: Sendable {
 
     /// Opens an existing directory only for reading, and changes nothing in it. No node can start in the directory
     /// while this instance exists.
-    init(reading path: String) throws(DqliteNodeError) {
+    package init(reading path: String) throws(DqliteNodeError) {
         let descriptor = open(path + "/lock", O_RDONLY | O_CLOEXEC)
         // A copy of the directory may lack this file.
         guard descriptor >= 0 || errno == ENOENT else {

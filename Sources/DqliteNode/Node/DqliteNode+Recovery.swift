@@ -56,9 +56,7 @@ extension DqliteNode {
                 defer { log.close() }
                 // Finish an installation that a crash has interrupted. Otherwise, the next start would either replace
                 // the new configuration with that of the snapshot, or consider the snapshot outdated.
-                if let installation = try SnapshotInstallation.find(in: directory) {
-                    _ = try installation.install(into: log)
-                }
+                try SnapshotInstallation.finish(in: directory, log: log)
                 // This changes only the log, and appends the new configuration as its last step. A crash therefore
                 // leaves either the old cluster or the new one.
                 try log.recover(identity, members: members)

@@ -35,7 +35,7 @@ final class Member: Sendable {
     let tasks = TaskOwner()
     /// Whether a client has asked this node to verify all its files, and is waiting for the result.
     let readsPages = Atomic<Bool>(false)
-    let snapshots: Snapshots
+    let snapshots = Snapshots()
     let repairs = DatabaseRepairs()
     let uploads: Uploads
 
@@ -68,10 +68,7 @@ final class Member: Sendable {
                 metadata: ["dqlite.log.bytes": "\(log.tornBytes)"])
         }
         do {
-            // Finish an installation that a crash has interrupted.
-            if let installation = try SnapshotInstallation.find(in: directory) {
-                _ = try installation.install(into: log)
-            }
+            try SnapshotInstallation.finish(in: directory, log: log)
             try directory.finishFetches(recordedIn: log)
             if log.isPristine, let name = directory.firstDatabase {
                 throw DqliteNodeError.damage(
@@ -106,18 +103,13 @@ final class Member: Sendable {
                 greeter: greeter, group: PeerEventLoop.group, dial: configuration.peerDialing, logger: logger)
             self.transport = transport
             let changes = ClusterLog(start.configurations.last?.configuration, logger: logger)
-            let snapshots = Snapshots()
-            self.snapshots = snapshots
             self.uploads = Uploads(in: directory.path + "/uploads", engines: self.engines, logger: logger)
-            var delegate = RaftDriver.Delegate(
-                failed: failed,
-                viewChanged: { view in
-                    state.change { if view.term >= $0.view.term { ($0.view, $0.isRunning) = (view, true) } }
-                    changes.changed(view)
-                },
-                servingChanged: { isLeading in state.change { $0.isApplierLeading = isLeading } },
-                snapshotNeeded: { snapshots.needed(by: $0) }, streamDropped: { snapshots.dropped($0) })
-            delegate.abandonSnapshots = { snapshots.abandon(before: $0) }
+            var delegate = RaftDriver.Delegate(self.snapshots, failed: failed)
+            delegate.viewChanged = { view in
+                state.change { if view.term >= $0.view.term { ($0.view, $0.isRunning) = (view, true) } }
+                changes.changed(view)
+            }
+            delegate.servingChanged = { isLeading in state.change { $0.isApplierLeading = isLeading } }
             delegate.mayReplaceData = { state.change { $0.mayReplaceData = true } }
             self.driver = RaftDriver(
                 id: self.id,
@@ -165,10 +157,7 @@ final class Member: Sendable {
             checkpoints: try self.log.checkpoints(ofFilesIn: self.directory.databases)
         ) { [weak self] in self?.handle($0) }
         do {
-            let isRedone = try engine.redo(self.log, through: applied)
-            // After a snapshot, the log may still lack entries that the database files contain partially. In that case,
-            // the applier finishes the recovery.
-            if isRedone, engine.recoveryTarget <= applied { try engine.finishRecovery() }
+            try engine.recover(from: self.log, through: applied)
         } catch {
             engine.close()
             throw error
@@ -234,18 +223,8 @@ extension Member: PeerReceiver {
     }
 
     func received(_ message: PeerMessage, from node: NodeID) {
-        switch message {
-        case .raft(let message):
-            guard self.supports(message, from: node) else { return }
-            self.driver.append(.message(message, from: node))
-        case .readIndex(.request(let context)):
-            self.driver.append(
-                .readers(of: node) { [transport] in transport.send(.result(context: context, index: $0), to: node) })
-        case .readIndex(.result(let context, let index)):
-            self.driver.freshness.received(index, for: context)
-            self.driver.freshness.applied(through: self.driver.applier.applied)
-        case .part, .round: break
-        }
+        if case .raft(let message) = message, !self.supports(message, from: node) { return }
+        self.driver.received(message, from: node)
     }
 
     func contact(from node: NodeID) { self.driver.append(.contact(node)) }
@@ -264,18 +243,6 @@ extension Log {
         try self.appendAndWait([
             Entry(index: LogIndex(1), term: Term(1), kind: .configuration, data: configuration.encoded())
         ])
-    }
-
-    /// The state with which Raft starts. Entries up to the newest checkpoint intent are known to be committed, because
-    /// only committed pages are written to database files.
-    var start: Raft.Start {
-        get throws {
-            let status = self.status
-            let intent = status.checkpoints.values.map(\.intent).max() ?? .zero
-            let applied = min(max(intent, status.firstIndex.previous), status.lastIndex)
-            let configurations = try status.configurations.map { (index: $0.index, configuration: try $0.decoded()) }
-            return Raft.Start(hardState: self.hardState, applied: applied, configurations: configurations)
-        }
     }
 }
 

@@ -1,5 +1,5 @@
 /// The steps of receiving and installing a snapshot, in order.
-enum InstallationStep: Hashable, Sendable {
+package enum InstallationStep: Hashable, Sendable {
     /// Creates a database file.
     case beginFile(String)
     /// Writes a chunk of the file.
@@ -33,4 +33,4 @@ enum InstallationStep: Hashable, Sendable {
 }
 
 /// Called before each step. Tests throw an error to simulate a crash.
-typealias InstallationStepHook = @Sendable (InstallationStep) throws(SnapshotError) -> Void
+package typealias InstallationStepHook = @Sendable (InstallationStep) throws(SnapshotError) -> Void

@@ -11,7 +11,7 @@ import NIOCore
 /// While a snapshot is being received, its directory is called `incoming`, and a restart removes it. The directory of a
 /// complete snapshot is called `installing`, and a restart finishes its installation. After a crash, the node thus has
 /// either its old state or the complete new one.
-struct SnapshotInstallation: Sendable {
+package struct SnapshotInstallation: Sendable {
     /// A database of the snapshot.
     struct Database: Hashable, Sendable {
         var name: String
@@ -52,7 +52,24 @@ struct SnapshotInstallation: Sendable {
         self.step = step
     }
 
+    #if PlantedDefects
+        /// The same snapshot, whose files claim to have no pages of entries after its start.
+        var withoutIntents: Self {
+            Self(
+                directory: self.directory, metadata: self.metadata, newestIntent: self.metadata.index,
+                databases: self.databases.map { Database(name: $0.name, intent: .zero, digest: $0.digest) },
+                step: self.step)
+        }
+    #endif
+
     // MARK: Startup
+
+    /// Finishes an installation that a crash has interrupted, if there is one.
+    package static func finish(
+        in directory: DataDirectory, log: any MemberLog, step: @escaping InstallationStepHook = { _ in }
+    ) throws(SnapshotError) {
+        _ = try Self.find(in: directory, step: step)?.install(into: log)
+    }
 
     /// Returns a snapshot whose installation was interrupted by a crash, or `nil` if there is none. Also removes files
     /// that are no longer needed.
@@ -99,7 +116,7 @@ struct SnapshotInstallation: Sendable {
     /// disk I/O.
     ///
     /// If this method fails, call it again before opening the engine. It continues with the step that failed.
-    func install(into log: Log) throws(SnapshotError) -> Outcome {
+    func install(into log: any MemberLog) throws(SnapshotError) -> Outcome {
         let plan = InstallationPlan(
             for: self.metadata,
             databases: Dictionary(self.databases.map { (DatabaseKey($0.name), $0.intent) }, uniquingKeysWith: max),
@@ -109,7 +126,7 @@ struct SnapshotInstallation: Sendable {
         return plan.isOutdated ? .outdated : .installed
     }
 
-    private func perform(_ step: InstallationPlan.Step, _ log: Log) throws(SnapshotError) {
+    private func perform(_ step: InstallationPlan.Step, _ log: any MemberLog) throws(SnapshotError) {
         switch step {
         case .saveTerm(let term):
             try self.change(.saveTerm) { () throws(LogError) in try log.save(HardState(term: term)) }
@@ -172,7 +189,7 @@ struct SnapshotInstallation: Sendable {
     }
 }
 
-extension Log {
+extension MemberLog {
     fileprivate func perform(_ change: InstallationPlan.LogChange) throws(LogError) {
         switch change {
         case .reset(let index, let term): try self.reset(to: index, term: term)

@@ -1,13 +1,13 @@
 import DqliteEngine
 import DqliteLog
-import DqliteRaft
+package import DqliteRaft
 import DqliteThreads
 import Logging
-import NIOCore
+package import NIOCore
 import Synchronization
 
 /// Sends snapshots to lagging members, and receives and installs them when this node lags.
-final class Snapshots: Sendable {
+package final class Snapshots: Sendable {
     /// A snapshot that is being sent.
     private struct Transfer {
         var target: NodeID
@@ -18,7 +18,7 @@ final class Snapshots: Sendable {
     }
 
     private struct State {
-        weak var member: Member?
+        weak var member: (any SnapshotMember)?
         /// The running transfers by stream number, at most one for each target.
         var transfers: [UInt64: Transfer] = [:]
         var lastStream: UInt64 = 0
@@ -27,14 +27,30 @@ final class Snapshots: Sendable {
     }
 
     private let state = Mutex(State())
-    private let senders = ThreadOwner()
-    private let installers = ThreadOwner()
+    private let settings: SnapshotSettings
+    private let senders: any SnapshotThreads
+    private let installers: any SnapshotThreads
+    private let disk: DiskThreads
+    private let step: InstallationStepHook
 
-    func serve(_ member: Member) { self.state.withLock { $0.member = member } }
+    convenience init() {
+        self.init(settings: .init(), senders: ThreadOwner(), installers: ThreadOwner(), disk: .shared) { _ in }
+    }
+
+    package init(
+        settings: SnapshotSettings, senders: any SnapshotThreads, installers: any SnapshotThreads, disk: DiskThreads,
+        step: @escaping InstallationStepHook
+    ) {
+        self.settings = settings
+        (self.senders, self.installers) = (senders, installers)
+        (self.disk, self.step) = (disk, step)
+    }
+
+    package func serve(_ member: any SnapshotMember) { self.state.withLock { $0.member = member } }
 
     /// Waits for an installation, which replaces the engine, and for the threads that send. Starts no others.
     func stop(closeEngine: () -> Void) {
-        self.installers.join()
+        self.installers.join {}
         self.senders.join(interrupt: closeEngine)
     }
 
@@ -42,7 +58,7 @@ final class Snapshots: Sendable {
 
     /// Sends a snapshot to a member that needs entries which the log no longer has.
     func needed(by node: NodeID) {
-        let job = self.state.withLock { state -> (Member, UInt64)? in
+        let job = self.state.withLock { state -> (any SnapshotMember, UInt64)? in
             guard let member = state.member, !state.transfers.values.contains(where: { $0.target == node }) else {
                 return nil
             }
@@ -56,34 +72,24 @@ final class Snapshots: Sendable {
         }
     }
 
-    private func send(to node: NodeID, stream: UInt64, _ member: Member) {
+    private func send(to node: NodeID, stream: UInt64, _ member: any SnapshotMember) {
         // Read the term now. Later, the node may be in a term in which it is not the leader.
         let term = member.driver.view.term
         do {
-            guard let engine = member.engines.engine, let address = member.transport.address(of: node) else {
-                throw SnapshotError(.cancelled, "the node is no longer a member")
-            }
-            // The receiver would agree with this node, and the two could outvote the right copy (rule 45).
-            if member.state.current.isDisputed || member.driver.awaitsComparison.load(ordering: .relaxed) {
-                throw SnapshotError(.cancelled, "this node's data differs from another copy, or was not compared yet")
-            }
             // From here on, the log keeps the entries that the receiver will need.
-            let copy = try engine.beginCopy(dispensable: member.repairs.databasesWithoutCopy(on: node)) {
+            let (start, source) = try member.beginSnapshot(for: node) {
                 member.driver.append(.stream(stream, start: $0))
             }
-            member.logger.notice(
+            member.driver.logger.notice(
                 "Sending a snapshot to a lagging member",
-                metadata: [
-                    "dqlite.peer": "\(node)", "dqlite.bytes": "\(copy.size)", "dqlite.index": "\(copy.start)",
-                ])
-            let metadata = try member.metadata(at: copy.start)
-            let dial = member.configuration.peerDialing
-            dial(address, member.configuration.eventLoops.next()).flatMap { channel in
+                metadata: ["dqlite.peer": "\(node)", "dqlite.bytes": "\(source.size)", "dqlite.index": "\(start)"])
+            let metadata = try member.driver.log.metadata(at: start)
+            try member.connect(to: node).flatMap { channel in
                 member.greeter.greet(channel, expecting: node.rawValue)
             }.flatMapThrowing { channel in
-                let sender = SnapshotSender(source: EngineSnapshotSource(copy), term: term, metadata: metadata) {
-                    self.ended(node, stream: stream, member, $0)
-                }
+                let sender = SnapshotSender(
+                    source: source, term: term, metadata: metadata, settings: self.settings, threads: self.disk
+                ) { self.ended(node, stream: stream, member, $0) }
                 try channel.pipeline.syncOperations.addHandler(sender)
                 let bound = NIOLoopBound(sender, eventLoop: channel.eventLoop)
                 self.began(stream) {
@@ -117,15 +123,17 @@ final class Snapshots: Sendable {
         cancel?()
     }
 
-    private func ended(_ node: NodeID, stream: UInt64, _ member: Member, _ result: Result<Void, SnapshotError>) {
+    private func ended(
+        _ node: NodeID, stream: UInt64, _ member: any SnapshotMember, _ result: Result<Void, SnapshotError>
+    ) {
         let succeeded: Bool
         switch result {
         case .success:
             succeeded = true
-            member.logger.notice("Sent a snapshot to a member", metadata: ["dqlite.peer": "\(node)"])
+            member.driver.logger.notice("Sent a snapshot to a member", metadata: ["dqlite.peer": "\(node)"])
         case .failure(let error):
             succeeded = false
-            member.logger.warning(
+            member.driver.logger.warning(
                 "Cannot send a snapshot to a member; retrying while it lags",
                 metadata: ["dqlite.peer": "\(node)", "error": "\(error)"])
         }
@@ -138,7 +146,7 @@ final class Snapshots: Sendable {
     // MARK: Receiving
 
     /// Returns the handler that receives a snapshot from a node.
-    func receiver(from node: NodeID, _ member: Member) -> any ChannelHandler {
+    package func receiver(from node: NodeID, _ member: any SnapshotMember) -> any ChannelHandler {
         let reception = Reception()
         let accept = { @Sendable (offer: SnapshotOffer, decision: EventLoopPromise<Void>) in
             let eventLoop = decision.futureResult.eventLoop
@@ -152,22 +160,24 @@ final class Snapshots: Sendable {
                         eventLoop.execute { reception.receiver?.cancel(because: "the cluster has a newer term") }
                     }
                     self.state.withLock { $0.incoming = (offer.term, cancel) }
-                    member.logger.notice(
+                    member.driver.logger.notice(
                         "Receiving a snapshot, because this node lags behind the leader's log",
                         metadata: ["dqlite.peer": "\(node)", "dqlite.bytes": "\(offer.size)"])
                     decision.succeed(())
                 })
         }
-        let receiver = SnapshotReceiver(directory: member.directory, accept: accept) { result in
+        let receiver = SnapshotReceiver(
+            directory: member.directory, settings: self.settings, threads: self.disk, step: self.step, accept: accept
+        ) { result in
             switch result {
             case .success(let installation):
                 // If the member has ended, the next start finds the snapshot and installs it.
                 if !self.installers.start({ self.install(installation, member) }), !self.installers.isClosed {
-                    member.state.fail("cannot start a thread")
+                    member.driver.delegate.failed("cannot start a thread")
                 }
             case .failure(let error):
                 if reception.isWanted.load(ordering: .acquiring) {
-                    member.logger.warning("Cannot receive the snapshot", metadata: ["error": "\(error)"])
+                    member.driver.logger.warning("Cannot receive the snapshot", metadata: ["error": "\(error)"])
                     member.driver.append(.snapshotFailed)
                 }
             }
@@ -182,37 +192,36 @@ final class Snapshots: Sendable {
     }
 
     /// Replaces the databases and the log with the received snapshot. Blocks on disk I/O.
-    private func install(_ installation: SnapshotInstallation, _ member: Member) {
+    private func install(_ installation: SnapshotInstallation, _ member: any SnapshotMember) {
         member.driver.prepareForInstallation()
         member.driver.applier.release()
-        let old = member.engines.engine
-        member.engines.engine = nil
-        old?.close(because: "the node has received a snapshot from the leader; try again")
+        member.closeEngine()
+        #if PlantedDefects
+            let installation =
+                member.driver.defect == .snapshotWithoutIntent ? installation.withoutIntents : installation
+        #endif
         do {
-            let outcome = try installation.install(into: member.log)
+            let outcome = try installation.install(into: member.driver.log)
             guard outcome == .installed else {
                 throw SnapshotError(.rejected, "the log of this node already extends beyond the snapshot")
             }
             let index = installation.metadata.index
-            let engine = try member.makeEngine(applied: index)
+            let engine = try member.openEngine(applied: index)
             member.driver.append(.snapshotInstalled(installation.metadata))
             member.driver.applier.use(engine, applied: index)
-            member.logger.notice("Installed a snapshot", metadata: ["dqlite.index": "\(index)"])
+            member.driver.logger.notice("Installed a snapshot", metadata: ["dqlite.index": "\(index)"])
         } catch {
             let reason = (error as? EngineError)?.message ?? "\(error)"
-            member.state.fail("cannot install a snapshot: \(reason)")
+            member.driver.delegate.failed("cannot install a snapshot: \(reason)")
         }
     }
 }
 
-extension Member {
-    func snapshotReceiver(from node: NodeID) -> any ChannelHandler { self.snapshots.receiver(from: node, self) }
-
+extension MemberLog {
     /// Returns the metadata of a snapshot whose files contain all entries up to `index`.
     fileprivate func metadata(at index: LogIndex) throws -> SnapshotMetadata {
-        let status = self.log.status
-        guard let term = self.log.term(of: index),
-            let stored = status.configurations.last(where: { $0.index <= index })
+        guard let term = self.term(of: index),
+            let stored = self.status.configurations.last(where: { $0.index <= index })
         else { throw SnapshotError(.engine, "the log has no term or configuration for entry \(index)") }
         return SnapshotMetadata(
             index: index, term: term, configuration: try Configuration(decoding: stored.data),

@@ -19,21 +19,15 @@ final class PeerConnections: @unchecked Sendable {
     let host: Host
     let loop = EmbeddedEventLoop()
     let greeter: Greeter
-    private let logger: Logger
+    let logger: Logger
     private let accepted: Connections
     private(set) var transport: PeerTransport!
     private var sockets: [PeerSocket] = []
     /// The connections that are being opened, in the order in which the node has requested them.
     private var dials: [(number: Int, promise: EventLoopPromise<any Channel>)] = []
     private var lastDial = 0
-    /// Disk operations of received snapshots. Only the first one is running.
-    var diskJobs: [DiskJob] = []
-    /// Decisions on offered snapshots that Raft may still have to make.
-    var decisions: [EventLoopPromise<Void>] = []
-    /// Closures that cancel the snapshots that are being sent, by number.
-    var cancellations: [UInt64: (String) -> Void] = [:]
-    /// The snapshot that is being received.
-    var reception: (term: Term, cancel: (String) -> Void)?
+    /// Disk operations of snapshots. Only the first one is running.
+    private var diskJobs: [(work: () -> @Sendable () -> Void, cancel: () -> Void)] = []
     /// The connection whose bytes the node is processing.
     private var current: PeerSocket?
     private var isWoken = false
@@ -42,8 +36,7 @@ final class PeerConnections: @unchecked Sendable {
     /// Whether the process has ended.
     private(set) var isOver = false
 
-    /// - Parameter configuration: The newest configuration in the node's log, or `nil` if there is none.
-    init(of node: Node, _ configuration: Configuration?) {
+    init(of node: Node) {
         self.node = node
         self.cluster = node.cluster
         self.host = node.host
@@ -54,7 +47,6 @@ final class PeerConnections: @unchecked Sendable {
                 id: id.rawValue, address: node.host.address, directory: node.host.identity, secret: cluster.secret),
             logger: self.logger,
             failed: { [unowned cluster] reason in cluster.checks.report("node \(id) must stop: \(reason)") })
-        if let configuration { self.greeter.update(configuration) }
         var limits = DqliteNodeConfiguration.Limits()
         limits.connections = 16
         self.accepted = Connections(limits: limits)
@@ -63,6 +55,7 @@ final class PeerConnections: @unchecked Sendable {
             dial: { [weak self] address, loop in
                 self?.dial(address) ?? loop.makeFailedFuture(ChannelError.ioOnClosedChannel)
             }, logger: self.logger)
+        if cluster.plan.usesConnections { node.after(.zero) { self.keepAddresses() } }
     }
 
     /// Schedules ``run()``. Call this when something has happened on a connection.
@@ -109,9 +102,6 @@ final class PeerConnections: @unchecked Sendable {
         self.dials = []
         for job in self.diskJobs { job.cancel() }
         self.diskJobs = []
-        for decision in self.decisions { decision.fail(ChannelError.ioOnClosedChannel) }
-        self.decisions = []
-        self.cancellations = [:]
         self.transport.stop()
         self.loop.run()
         self.sockets = []
@@ -122,30 +112,33 @@ final class PeerConnections: @unchecked Sendable {
         }
     }
 
-    // MARK: Sending
-
-    func send(_ messages: [Envelope]) {
-        self.transport.send(messages)
-        self.hasWork = true
-    }
-
-    func send(_ message: ReadIndexMessage, to peer: NodeID) {
-        self.transport.send(message, to: peer)
-        self.hasWork = true
-    }
-
-    func update(_ configuration: Configuration) {
-        self.transport.update(configuration)
-        self.hasWork = true
-    }
-
-    /// Keeps the members' addresses in the configuration up to date. Call this regularly.
-    func keepAddresses() {
-        let raft = self.node.core.raft
+    private func keepAddresses() {
+        let raft = self.node.raft
         for change in self.transport.keepAddresses(in: raft.configuration, isLeader: raft.role == .leader) {
-            self.node.handle(.change(.member(change)) { _ in })
+            self.node.driver.append(.change(.member(change)) { _ in })
         }
         self.hasWork = true
+        self.node.after(.seconds(1)) { self.keepAddresses() }
+    }
+
+    // MARK: Disk operations of snapshots
+
+    var diskThreads: DiskThreads {
+        DiskThreads { [weak self] work, cancel in
+            guard let self, !self.isOver else { return cancel() }
+            self.diskJobs.append((work, cancel))
+            if self.diskJobs.count == 1 { self.performFirstJob() }
+        }
+    }
+
+    private func performFirstJob() {
+        guard let job = self.diskJobs.first else { return }
+        self.node.work(on: .transfer, job.work) { report in
+            self.diskJobs.removeFirst()
+            self.performFirstJob()
+            self.hasWork = true
+            report()
+        }
     }
 
     // MARK: Opening connections
@@ -172,7 +165,7 @@ final class PeerConnections: @unchecked Sendable {
         self.cluster.queue.add(at: self.cluster.now + there) {
             guard !self.isOver else { return }
             // The machine may have moved to another address in the meantime.
-            let other = target.address == address ? target.node?.connections?.accept(from: self.host) : nil
+            let other = target.address == address ? target.node?.connections.accept(from: self.host) : nil
             self.node.after(back) {
                 guard let other else { return self.finishDial(number, nil) }
                 let socket = self.open(to: target)
@@ -235,13 +228,36 @@ extension PeerConnections: PeerReceiver {
             NodeID(other.serverID), address: other.address, directory: DirectoryID(rawValue: other.directoryID))
     }
 
-    func received(_ message: PeerMessage, from sender: NodeID) {
-        switch message {
-        case .raft(let message): self.node.receive(.raft(message), from: sender)
-        case .readIndex(let message): self.node.receive(.readIndex(message), from: sender)
-        case .part, .round: break
+    func received(_ message: PeerMessage, from sender: NodeID) { self.node.driver.received(message, from: sender) }
+    func contact(from sender: NodeID) { self.node.driver.append(.contact(sender)) }
+
+    func snapshotReceiver(from sender: NodeID) -> any ChannelHandler {
+        self.node.snapshots.receiver(from: sender, self.node)
+    }
+}
+
+/// Sends the driver's messages on the connections, or as values.
+extension PeerConnections: RaftTransport {
+    func update(_ configuration: Configuration) { if !self.isOver { self.transport.update(configuration) } }
+
+    func send(_ envelopes: [Envelope]) {
+        guard self.node.isAlive else { return }
+        guard self.cluster.plan.usesConnections else {
+            for envelope in envelopes {
+                self.cluster.send(.raft(envelope.message), from: self.host.id, to: envelope.to)
+            }
+            return
         }
+        self.hasWork = true
+        self.transport.send(envelopes)
     }
 
-    func contact(from sender: NodeID) { self.node.handle(.contact(sender)) }
+    func send(_ message: ReadIndexMessage, to peer: NodeID) {
+        guard self.node.isAlive else { return }
+        guard self.cluster.plan.usesConnections else {
+            return self.cluster.send(.readIndex(message), from: self.host.id, to: peer)
+        }
+        self.hasWork = true
+        self.transport.send(message, to: peer)
+    }
 }

@@ -26,7 +26,7 @@ extension EngineDatabase {
 
     /// Checks that a checkpoint which reaches the intent leaves exactly the committed pages in the file (rule 22).
     func checkFile(_ name: String, afterCheckpointAt index: LogIndex) {
-        guard !self.isClosed, !self.host.isDamaged, index >= self.storage.log.checkpoint(of: name).intent,
+        guard !self.isClosed, !self.host.isDamaged, index >= self.node.storage.log.checkpoint(of: name).intent,
             let expected = self.cluster.checks.files?[name].hash(after: index),
             let content = try? self.host.files.content(of: name), CommittedFile.hash(of: content) != expected
         else { return }
@@ -73,7 +73,7 @@ extension EngineDatabase {
     private func difference(inFile name: String) -> String? {
         guard let expected = self.cluster.checks.files?[name] else { return nil }
         let isBlank = expected.hash == CommittedFile.blank
-        let done = self.storage.log.checkpoint(of: name).done
+        let done = self.node.storage.log.checkpoint(of: name).done
         // The log forgets the checkpoints of a deleted database.
         guard done >= expected.lastCommand || (isBlank && done == .zero) else {
             return "the file \(name) of node \(self.number) has entries up to \(done), not \(expected.lastCommand)"

@@ -70,7 +70,7 @@ extension EngineDatabase {
         }
         let effect = { Result { () throws(LogFileError) in try effect() } }
         var result: Result<Void, LogFileError>?
-        if let fiber = self.fiber, fiber.isRunning {
+        if let fiber = Fiber.current, fiber !== self.node.installer {
             result = fiber.wait { done in self.node.work(on: .file, effect, then: done) }
         } else {
             result = effect()
@@ -81,6 +81,16 @@ extension EngineDatabase {
         case nil: errno = EIO
         }
         return false
+    }
+
+    /// Removes a file that the engine has removed from the real directory.
+    ///
+    /// - Returns: `false` if the engine must no longer change the disks.
+    func removeFile(_ name: String) -> Bool {
+        guard !self.isClosed else { return false }
+        self.cluster.checks.count("files removed")
+        try? self.host.files.disk.remove(name)
+        return true
     }
 
     // MARK: Snapshots

@@ -1,7 +1,8 @@
+import DqliteNode
 import Foundation
 
-/// A real directory for the engine's files. While a simulated process runs, they have the same contents as the
-/// simulated disk.
+/// A real directory for received snapshots, and for the engine's files. While a simulated process runs, the latter have
+/// the same contents as the simulated disk.
 final class EngineDirectory {
     let path: String
 
@@ -27,7 +28,19 @@ final class EngineDirectory {
         return memory
     }()
 
-    deinit { try? FileManager.default.removeItem(atPath: self.path) }
+    /// Returns the directory for a process that starts. It has no lock, whose descriptor could outlive the run.
+    func makeDataDirectory() throws -> DataDirectory {
+        mkdir(self.path, 0o700)
+        return try DataDirectory(reading: self.path)
+    }
+
+    var isInstalling: Bool { access(self.path + "/installing", F_OK) == 0 }
+    func loseInstallation() { try? FileManager.default.removeItem(atPath: self.path + "/installing") }
+
+    /// The contents of the database files.
+    var files: [String: [UInt8]] {
+        DatabaseFiles.databases.reduce(into: [:]) { $0[$1] = self.content(of: self.database($1)) }
+    }
 
     var databases: String { self.path + "/databases" }
     var checksumDirectory: String { self.path + "/checksums" }
@@ -36,9 +49,7 @@ final class EngineDirectory {
     /// synced.
     func checksums(_ name: String) -> String { "\(self.checksumDirectory)/\(name)" }
 
-    func checksumContent(_ name: String) -> [UInt8]? {
-        FileManager.default.contents(atPath: self.checksums(name)).map { Array($0) }
-    }
+    func content(of file: String) -> [UInt8]? { FileManager.default.contents(atPath: file).map { Array($0) } }
 
     /// Returns the database whose file is open as `descriptor`, or `nil` if the file has lost its name.
     func name(of descriptor: CInt) -> String? {

@@ -4,6 +4,9 @@ import DqliteThreads
 ///
 /// `@unchecked Sendable`: Only one of the two threads runs at a time, and they pass control under the lock.
 final class Fiber: @unchecked Sendable {
+    /// The fiber that runs the calling code, or `nil` on the simulation's thread.
+    @TaskLocal static var current: Fiber?
+
     private let condition = Condition()
     private var body: (() -> Void)?
     /// Whether the fiber has control.
@@ -26,7 +29,7 @@ final class Fiber: @unchecked Sendable {
         self.isRunning = true
         let hasThread = startThread {
             let body = self.body.take()
-            body?()
+            Self.$current.withValue(self) { body?() }
             self.hasEnded = true
             self.giveTurn()
         }
@@ -38,6 +41,7 @@ final class Fiber: @unchecked Sendable {
     ///
     /// - Parameter begin: Starts the operation on the simulation's thread. Its argument receives the result.
     /// - Returns: The result, or `nil` if the fiber was canceled.
+    @discardableResult
     func wait<Result>(for begin: @escaping (@escaping (Result) -> Void) -> Void) -> Result? {
         if self.isCancelled { return nil }
         var result: Result?

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteNode
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire
@@ -16,7 +17,7 @@ extension EngineDatabase {
     /// Asks for the outcome of a write, as a client does after it has lost the response. The history then checks the
     /// outcome like any other. Does not call `respond` if the client has to ask again.
     func resolve(_ write: SentWrite, respond: @escaping (History.Outcome) -> Void) {
-        guard self.node.isServing, self.isOpen, !self.node.isEnding,
+        guard self.node.driver.isServing, self.isOpen, !self.node.isEnding,
             let session = try? self.engine?.openSession(
                 database: DatabaseFiles.database, encoding: .dqlite, isStateless: true),
             let body = try? ExecSQLRequest().dqliteBytes(revision: 0)

@@ -44,7 +44,7 @@ final class SessionRun {
 /// Client requests.
 extension EngineDatabase {
     func run(_ request: Request) {
-        guard self.node.isServing, self.isOpen, !self.node.isEnding else { return self.node.reject(request) }
+        guard self.node.driver.isServing, self.isOpen, !self.node.isEnding else { return self.node.reject(request) }
         let script = SQLScript(request.transaction, isSingle: false)
         if script.leavesTrail { self.cluster.checks.leavesTrail(request.transaction.id) }
         self.begin(request, script, isCurrent: false)
@@ -167,7 +167,7 @@ extension EngineDatabase {
         }
     }
 
-    private var rejection: Response { .notCommitted(leader: self.node.core.raft.leader) }
+    private var rejection: Response { .notCommitted(leader: self.node.driver.view.leader) }
 
     private func afterDelay(_ run: SessionRun, _ body: @escaping () -> Void) {
         self.node.after(.zero...(.microseconds(500))) { if self.runs[run.id] === run { body() } }

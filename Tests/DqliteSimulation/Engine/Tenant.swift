@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteNode
 import DqliteProtocol
 import TestSupport
 
@@ -51,7 +52,7 @@ final class Tenant {
         self.cluster.after(self.writesRarely ? .zero...(plan.checkpointInterval ?? .seconds(1)) * 2 : plan.tenantPause)
         {
             [self] in
-            guard self.cluster.areClientsActive, let node = self.cluster.leader?.node, node.isServing,
+            guard self.cluster.areClientsActive, let node = self.cluster.leader?.node, node.driver.isServing,
                 let database = node.database as? EngineDatabase, database.isAvailable
             else { return self.changeLater() }
             self.isIdle = false

@@ -6,9 +6,7 @@ import NIOCore
 /// Checkpoints: record the intent, write the pages, sync the file, record that the checkpoint is done, and truncate the
 /// log (rules 2, 22, and 23).
 extension ModelDatabase {
-    func run() { if let interval = self.plan.checkpointInterval { self.checkpointLater(interval) } }
-
-    private func checkpointLater(_ interval: VirtualTime) {
+    func checkpointLater(_ interval: VirtualTime) {
         self.node.after(.microseconds(interval.microseconds / 2)...interval) {
             self.startCheckpoint()
             self.checkpointLater(interval)
@@ -16,11 +14,8 @@ extension ModelDatabase {
     }
 
     private func startCheckpoint() {
-        guard !self.isCheckpointing, !self.node.isInstalling, !self.node.isEnding, self.view.isOpen,
-            self.node.inProgress[Node.IOQueue.file.rawValue] == nil
-        else { return }
-        let beyond = self.cluster.defect == .checkpointBeyondDurable
-        let target = beyond ? self.view.applied : min(self.view.applied, self.node.durableIndex)
+        guard !self.isCheckpointing, !self.node.isEnding, self.isOpen, !self.node.isBusy(.file) else { return }
+        let target = min(self.view.applied, self.node.driver.durableIndex)
         guard target > self.checkpoint.done else { return }
         let images = self.view.images(through: target)
         self.isCheckpointing = true
@@ -38,16 +33,18 @@ extension ModelDatabase {
     /// Writes a checkpoint record to the log.
     private func saveCheckpoint(_ checkpoint: CheckpointProgress, _ generation: Int, then: @escaping () -> Void) {
         self.checkpoint.intent = max(self.checkpoint.intent, checkpoint.intent)
-        self.node.offers.append(
-            LogOffer { log, ticket throws(LogError) in
-                try log.saveCheckpoint(of: DatabaseFiles.database, checkpoint, ticket: ticket)
-            } then: {
-                guard self.generation == generation else { return }
+        self.node.storage.submit { log, ticket throws(LogError) in
+            try log.saveCheckpoint(of: DatabaseFiles.database, checkpoint, ticket: ticket)
+        } completion: { result in
+            guard self.generation == generation else { return }
+            switch result {
+            case .success:
                 self.checkpoint = checkpoint
                 then()
-            } rejected: {
-                if self.generation == generation { self.isCheckpointing = false }
-            })
+            case .failure(.noSpace), .failure(.notPrepared): self.isCheckpointing = false
+            case .failure(let error): self.node.fail("\(error)")
+            }
+        }
     }
 
     private func writePages(
@@ -80,26 +77,13 @@ extension ModelDatabase {
     private func done(through target: LogIndex) {
         self.view.saved(through: target)
         self.isCheckpointing = false
-        self.node.handle(.release(self.cluster.defect == .releasesTooMuch ? self.view.applied : target))
+        self.node.driver.release(through: target)
     }
 
     // MARK: Snapshots
 
     func beginSnapshot() -> (start: LogIndex, source: any SnapshotSource)? {
-        (self.checkpoint.done, ModelSnapshotSource(of: self))
-    }
-
-    func prepareForInstall() {
-        self.isCheckpointing = false
-        self.generation += 1
-        self.dropItems()
-    }
-
-    func install(_ snapshot: DatabaseFiles.Snapshot) throws {
-        let pages = Page.pages(try self.files.content() ?? [])
-        self.checkpoint = self.node.storage.log.checkpoint()
-        self.view = View(pages: pages, applied: snapshot.metadata.index, opensAt: snapshot.intent)
-        self.inbox.removeAll { $0.entry.map { $0.index <= snapshot.metadata.index } ?? false }
+        self.isClosed ? nil : (self.checkpoint.done, ModelSnapshotSource(of: self))
     }
 }
 
@@ -114,7 +98,7 @@ private final class ModelSnapshotSource: SnapshotSource, @unchecked Sendable {
 
     init(of database: ModelDatabase) { self.database = database }
 
-    var size: Int { self.database.shape.pageCount * Page.size }
+    var size: Int { self.database.plan.shape.pageCount * Page.size }
 
     func next(maximumSize: Int) throws(SnapshotError) -> SnapshotPiece {
         if let intent = self.intent { return .end(newestIntent: intent) }

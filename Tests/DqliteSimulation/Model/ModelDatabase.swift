@@ -7,41 +7,44 @@ import TestSupport
 /// A model of the engine, with a committed view, an overlay, and batches.
 ///
 /// `@unchecked Sendable`: A simulation runs one event at a time.
-final class ModelDatabase: NodeDatabase, @unchecked Sendable {
+final class ModelDatabase: NodeDatabase, ApplierEngine, @unchecked Sendable {
     /// The maximum number of transactions that wait to be proposed.
     private static let maximumPending = 200
 
-    unowned var node: Node!
-    let files: DatabaseFiles
-    let shape: DatabaseShape
-    var view: View
-    var checkpoint: CheckpointProgress
+    unowned let node: Node
+    var view = View(pages: [], applied: .zero, opensAt: .zero)
+    var checkpoint = CheckpointProgress()
     var isCheckpointing = false
     /// Incremented when a running checkpoint becomes invalid.
-    var generation = 0
-    var inbox: [Applier.Item] = []
-    private var isApplying = false
-    private(set) var servingTerm: Term?
+    private(set) var generation = 0
+    private(set) var isClosed = false
     private var overlay: Overlay?
     private var isPaused = false
 
-    /// Opens the database with the contents of the disk.
-    init(_ host: Host, checkpoint: CheckpointProgress, in cluster: Cluster) throws {
-        self.files = host.files
-        self.shape = cluster.plan.shape
-        self.checkpoint = checkpoint
-        self.view = View(
-            pages: try Self.pages(in: host.files), applied: checkpoint.done,
-            opensAt: cluster.defect == .opensBeforeIntent ? checkpoint.done : checkpoint.intent)
+    init(of node: Node) {
+        self.node = node
+        if let interval = self.plan.checkpointInterval { self.checkpointLater(interval) }
     }
 
-    private static func pages(in files: DatabaseFiles) throws -> [Page] { Page.pages(try files.content() ?? []) }
+    /// The applier redoes the entries after the last checkpoint.
+    func open(applied: LogIndex) throws -> any ApplierEngine {
+        (self.checkpoint, self.isClosed) = (self.node.storage.log.checkpoint(), false)
+        self.view = View(
+            pages: Page.pages(try self.files.content() ?? []), applied: self.checkpoint.done,
+            opensAt: self.cluster.defect == .opensBeforeIntent ? self.checkpoint.done : self.checkpoint.intent)
+        return self
+    }
 
-    var cluster: Cluster { self.node.cluster }
+    func close() {
+        (self.isClosed, self.isCheckpointing, self.isPaused) = (true, false, false)
+        self.generation += 1
+        self.doom()
+    }
+
     var plan: Plan { self.node.plan }
-    var applied: LogIndex { self.view.applied }
-    var isOpen: Bool { self.view.isOpen }
-    var chunkSize: Int { 5 * Page.size }
+    var files: DatabaseFiles { self.node.host.files }
+    var space: SpaceLedger? { nil }
+    var isOpen: Bool { self.view.isOpen && !self.isClosed }
 
     func check() { if self.view.isOpen { self.cluster.checks.opened(self.view, on: self.node.id) } }
 
@@ -56,44 +59,24 @@ final class ModelDatabase: NodeDatabase, @unchecked Sendable {
     }
 
     func checkAtEnd() {}
-    func end() {}
 
     // MARK: Log order
 
-    func add(_ item: Applier.Item) { self.inbox.append(item) }
+    var appliedIndex: LogIndex { self.view.applied }
+    var recoveryTarget: LogIndex { self.view.opensAt }
+    func finishRecoveryOnce() {}
+    func takeUnappliedBatch() -> Bool { false }
+    func skip(_ index: LogIndex) { self.apply(nil, at: index) }
+    func lead(in term: Term) { if self.overlay == nil { self.overlay = Overlay(term: term) } }
 
-    func pump() {
-        self.pumpBatches()
-        while !self.isApplying, let item = self.inbox.first, !item.mayWait { self.perform(self.inbox.removeFirst()) }
-        guard self.node.isAlive, !self.isApplying, !self.node.isInstalling, !self.inbox.isEmpty else { return }
-        self.isApplying = true
-        let isSlow = self.cluster.injectsFaults && self.cluster.random.once(in: 50)
-        let generation = self.generation
-        self.node.after(isSlow ? self.plan.slowApplyDelay : self.plan.applyDelay) {
-            self.isApplying = false
-            guard self.generation == generation else { return }
-            for _ in 0..<1 + self.cluster.random.below(4) where !self.inbox.isEmpty {
-                self.perform(self.inbox.removeFirst())
-            }
-        }
+    func attempt(_ entry: Entry) -> Obstacle? {
+        self.apply(entry.kind == .command ? Command(entry.data) : nil, at: entry.index)
+        return nil
     }
 
-    private func perform(_ item: Applier.Item) {
-        switch item {
-        case .own(let entry, let completion):
-            self.apply(entry)
-            completion(.success(entry.index))
-        case .foreign(let entry): self.apply(entry)
-        case .lead(let entry):
-            self.apply(entry)
-            self.servingTerm = entry.term
-            if self.overlay == nil { self.overlay = Overlay(term: entry.term) }
-        case .stepDown(let completions):
-            self.servingTerm = nil
-            self.isPaused = false
-            if self.cluster.defect != .overlayOutlivesTerm { self.doom() }
-            for completion in completions { completion(.failure(.leadershipLost)) }
-        }
+    func stepDown() {
+        self.isPaused = false
+        if self.cluster.defect != .overlayOutlivesTerm { self.doom() }
     }
 
     /// Discards the overlay (rule 8).
@@ -102,29 +85,14 @@ final class ModelDatabase: NodeDatabase, @unchecked Sendable {
         self.overlay = nil
     }
 
-    private func apply(_ entry: Entry) {
+    private func apply(_ command: Command?, at index: LogIndex) {
         // With the defect `overlayBeforeOwnEntry`, a new leader adds an entry whose index is already applied.
-        guard entry.index > self.view.applied else { return }
+        guard index > self.view.applied else { return }
         let wasOpen = self.view.isOpen
-        self.view.apply(entry.kind == .command ? Command(entry.data) : nil, at: entry.index)
-        if self.view.isOpen {
-            if !wasOpen { self.cluster.checks.opened(self.view, on: self.node.id) }
-            self.cluster.checks.applied(self.view, on: self.node.id)
-        }
-        self.node.applied(through: entry.index)
-    }
-
-    /// Drops all pending items, because a snapshot replaces the database.
-    func dropItems() {
-        let items = self.inbox
-        self.inbox = []
-        for item in items {
-            switch item {
-            case .own(_, let completion): completion(.failure(.leadershipLost))
-            case .stepDown: self.perform(item)
-            case .foreign, .lead: break
-            }
-        }
+        self.view.apply(command, at: index)
+        guard self.view.isOpen else { return }
+        if !wasOpen { self.check() }
+        self.cluster.checks.applied(self.view, on: self.node.id)
     }
 
     // MARK: Transactions
@@ -139,7 +107,7 @@ final class ModelDatabase: NodeDatabase, @unchecked Sendable {
         }
     }
 
-    private func pumpBatches() {
+    func pump() {
         while let overlay = self.overlay, overlay.hasUncut,
             overlay.cut.count + overlay.inFlight < self.plan.batchesInFlight
         {
@@ -151,9 +119,10 @@ final class ModelDatabase: NodeDatabase, @unchecked Sendable {
 
     private func propose() {
         while let overlay = self.overlay, let batch = overlay.cut.first {
-            let term = self.cluster.defect == .overlayOutlivesTerm ? self.node.core.raft.term : overlay.term
+            let command = batch.command
             do throws(ProposalRejection) {
-                try self.node.propose(batch.command.encoded(), term: term) { [unowned self] result in
+                try self.node.driver.propose(command.encoded(), term: overlay.term) { [unowned self] result in
+                    if case .success(let index) = result { self.apply(command, at: index) }
                     self.finish(batch.responses, result)
                 }
                 self.overlay?.cut.removeFirst()
@@ -182,7 +151,7 @@ final class ModelDatabase: NodeDatabase, @unchecked Sendable {
 
     // MARK: Leadership transfers
 
-    func pauseWrites() { self.isPaused = true }
+    func beginPause() { self.isPaused = true }
     func resumeWrites() { self.isPaused = false }
 
     var isQuiet: Bool { self.overlay.map { $0.pendingCount == 0 && $0.inFlight == 0 } ?? true }
@@ -195,7 +164,7 @@ extension ModelDatabase {
     func readByLease(_ request: Request) {
         let snapshot = self.view
         let judge = {
-            if self.node.holdsLease {
+            if self.node.driver.holdsLease {
                 self.serve(request, from: snapshot, "reads by lease")
             } else {
                 self.node.readByIndex(request)
