@@ -220,6 +220,8 @@ EXPORT int posix_fallocate(int number, off_t offset, off_t count) {
 }
 
 EXPORT int fsync(int number) {
+    // No power fails under a process that is alone, so its syncs only take time.
+    if (is_simulated() && world->is_alone) return usleep(20 + (useconds_t)random_below(1000));
     if (!is_disk_file(number)) return REAL(fsync)(number);
     struct machine *machine = own_machine();
     block(NULL, world->now + 20 * MICROSECOND + (instant)random_below((uint64_t)machine->sync_time));

@@ -99,6 +99,7 @@ static void create_world(uint64_t seed) {
     REAL(close)(file);
     map_world(WORLD_FILE);
     world->random = seed;
+    world->is_alone = getenv("SIMULATED_ALONE") != NULL;
     world->now = 1000 * SECOND;
     world->machines[0].process = REAL(getpid)();
     world->running = add_thread(0);

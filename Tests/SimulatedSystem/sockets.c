@@ -27,6 +27,7 @@ static int open_socket(struct socket *socket) {
 }
 
 static int machine_at(const struct sockaddr_in *address) {
+    if (world->is_alone) return ntohl(address->sin_addr.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET ? 0 : -1;
     uint32_t number = ntohl(address->sin_addr.s_addr) - (INADDR_LOOPBACK - 1);
     return number < MACHINES ? (int)number : -1;
 }
@@ -54,9 +55,12 @@ static void notify(struct socket *socket, instant due) {
 
 // MARK: Connecting
 
-static struct socket *listener_at(int machine, in_port_t port) {
+static struct socket *listener_at(int machine, const struct sockaddr_in *address) {
     for (struct socket *socket = world->sockets; socket < world->sockets + world->socket_count; socket++) {
-        if (socket->state == LISTENING && socket->machine == machine && socket->local.sin_port == port) return socket;
+        if (socket->state != LISTENING || socket->machine != machine) continue;
+        in_addr_t own = socket->local.sin_addr.s_addr, other = address->sin_addr.s_addr;
+        bool has_host = own == other || own == INADDR_ANY || other == INADDR_ANY;
+        if (has_host && socket->local.sin_port == address->sin_port) return socket;
     }
     return NULL;
 }
@@ -71,7 +75,7 @@ static struct socket *unaccepted(struct socket *listener) {
 static void finish_connecting(struct socket *socket) {
     int machine = machine_at(&socket->remote);
     if (!responds(machine, socket->machine)) return;
-    struct socket *listener = listener_at(machine, socket->remote.sin_port);
+    struct socket *listener = listener_at(machine, &socket->remote);
     socket->state = CONNECTED;
     if (!listener) {
         socket->error = ECONNREFUSED;
@@ -98,7 +102,7 @@ EXPORT int bind(int number, __CONST_SOCKADDR_ARG address, socklen_t size) {
     if (!socket) return REAL(bind)(number, address, size);
     socket->local = *address.__sockaddr_in__;
     if (socket->local.sin_port == 0) socket->local.sin_port = next_port();
-    return listener_at(socket->machine, socket->local.sin_port) ? failure(EADDRINUSE) : 0;
+    return listener_at(socket->machine, &socket->local) ? failure(EADDRINUSE) : 0;
 }
 
 EXPORT int listen(int number, int backlog) {
@@ -114,7 +118,7 @@ EXPORT int connect(int number, __CONST_SOCKADDR_ARG address, socklen_t size) {
     socket->remote = *address.__sockaddr_in__;
     int machine = machine_at(&socket->remote);
     if (machine < 0) return failure(ENETUNREACH);
-    uint32_t own = INADDR_LOOPBACK - 1 + (uint32_t)socket->machine;
+    uint32_t own = world->is_alone ? INADDR_LOOPBACK : INADDR_LOOPBACK - 1 + (uint32_t)socket->machine;
     socket->local = (struct sockaddr_in){.sin_family = AF_INET, .sin_port = next_port(), .sin_addr = {htonl(own)}};
     socket->state = CONNECTING;
     socket->connect_due = arrival(socket->machine, machine);

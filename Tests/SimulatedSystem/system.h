@@ -1,5 +1,6 @@
 // A library that runs unchanged programs in simulated time. It replaces the clocks, the randomness, the scheduling of
 // threads, TCP, and the syncs of files in glibc. Preload it with `SIMULATED_SEED=N`; child processes take part too.
+// With `SIMULATED_ALONE=yes`, the first process runs all nodes itself, and can start no other.
 //
 // Only one thread of all these processes runs at a time, so the state below needs no locks, and the seed decides all.
 #pragma once
@@ -98,6 +99,8 @@ struct world {
     instant now;
     uint64_t random, switches, digest;
     struct thread *running;
+    // Whether machine 0 is the only one. It then has all loopback addresses.
+    bool is_alone;
     // A thread that has passed on its turn, but may not have ended yet.
     pid_t ending_process, ending_thread;
     // The first thread of the process that is starting.
