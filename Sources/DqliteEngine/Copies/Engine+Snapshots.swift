@@ -61,6 +61,9 @@ extension Engine {
         return EngineCopy(of: self, start: start, names: [key], lost: isLost ? [key] : [])
     }
 
+    /// No snapshot of all databases that begins from now on starts before this index.
+    package var oldestSnapshotStart: LogIndex { self.state.withLock { self.savedIndex(&$0) } }
+
     /// Records that the snapshot with this start has ended.
     func endCopy(start: LogIndex) {
         self.state.withLock { state in

@@ -8,7 +8,8 @@ import NIOCore
 ///
 /// The copy is a snapshot of that database alone. This node's own log has the entries that complete it.
 struct DatabaseRepair: Sendable {
-    /// A received file, which has all entries up to `start`, and may have pages of those up to `intent`.
+    /// A received file, which has all entries up to `start`, and may have pages of those up to `intent`. If that is
+    /// before the start, the database has no entries in between.
     private struct Copy {
         var start: LogIndex
         var intent: LogIndex
@@ -54,7 +55,7 @@ struct DatabaseRepair: Sendable {
                 return Copy(start: start, intent: start)
             }
             guard database.digest != CheckpointProgress.lostDigest else { throw NoUsableCopy() }
-            return Copy(start: start, intent: max(start, database.intent), digest: database.digest)
+            return Copy(start: start, intent: database.intent, digest: database.digest)
         }
     }
 
@@ -78,10 +79,10 @@ struct DatabaseRepair: Sendable {
 
     private func replace(with receive: (FetchedFile) async throws -> Copy) async throws {
         let file = try await DqliteNode.blocking { try FetchedFile(of: self.key, in: self.member.directory) }
-        let restored: RestoredDatabase
-        let progress: CheckpointProgress
+        let (copy, restored): (Copy, RestoredDatabase)
         do {
-            progress = try await self.verify(file, try await receive(file))
+            copy = try await receive(file)
+            let progress = try await self.verify(file, copy)
             restored = try await DqliteNode.blocking {
                 try self.engine.restore(self.key, progress) {
                     try self.keepIfDiffering()
@@ -95,14 +96,14 @@ struct DatabaseRepair: Sendable {
             throw error
         }
         try await DqliteNode.blocking { file.discard() }
-        try await self.catchUp(restored, after: progress.done)
+        try await self.catchUp(restored, after: copy.start)
     }
 
     /// Returns the checkpoint record for a file, if redo will give it the digest that its sender has named.
     private func verify(_ file: FetchedFile, _ copy: Copy) async throws -> CheckpointProgress {
         try await Self.polling.retry {
             try self.engine.checkOpen()
-            return self.settledIndex >= copy.intent
+            return self.settledIndex >= max(copy.start, copy.intent)
         }
         var check = CopyCheck(self.key)
         let count = try await DqliteNode.blocking { try PageFile(reading: file.path).size / PageFile.pageSize }
@@ -122,10 +123,22 @@ struct DatabaseRepair: Sendable {
         }
         // The pager compares the digest again, but only at an entry of this database.
         guard copy.digest == 0 ? check.isBlank : check.digest == copy.digest,
-            copy.intent == copy.start || check.newestEntry == copy.intent
+            copy.intent <= copy.start || check.newestEntry == copy.intent
         else { throw SnapshotError(.damaged, "the received copy does not match its digest") }
+        let intent = copy.intent > copy.start ? copy.intent : try await self.lastChange(of: copy)
         return CheckpointProgress(
-            intent: copy.intent, done: copy.start, needsFile: copy.digest != 0, digest: check.digest)
+            intent: intent, done: min(intent, copy.start), needsFile: copy.digest != 0, digest: check.digest)
+    }
+
+    /// Returns the index to record for a complete copy. The receiver of a snapshot waits for an entry of this database
+    /// at that index, unless the snapshot starts there or later (rule 25).
+    private func lastChange(of copy: Copy) async throws -> LogIndex {
+        let start = self.engine.oldestSnapshotStart
+        var check = CopyCheck(self.key)
+        try await self.forEachStep(after: start, through: copy.intent) { entries in
+            for entry in entries { check.add(entry) }
+        }
+        return max(check.newestEntry, min(start, copy.start))
     }
 
     /// Applies the entries that the engine has skipped. After a few passes, the engine waits for the last one.

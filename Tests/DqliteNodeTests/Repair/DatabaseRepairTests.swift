@@ -144,6 +144,35 @@ import Testing
         }
     }
 
+    /// The copy starts at an entry of another database, and the snapshot before that.
+    @Test(arguments: [false, true]) func repairedDatabaseTravelsInAnOlderSnapshot(isRecent: Bool) async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.stop(1, 2, 3)
+            for id: UInt64 in 1...2 {
+                try await cluster.nodes.start(id) {
+                    ($0.storage.checkpointIdleLimit, $0.storage.checkpointPages) = (.seconds(600), 100)
+                    $0.smallLogSize = 3 << 20
+                }
+            }
+            try await Self.fillLog(of: cluster, rows: 16)
+            try await cluster.run("DELETE FROM t WHERE id = 1", on: "other")
+            if isRecent { try await cluster.run("UPDATE t SET v = randomblob(3000)", on: "test") }
+            try await cluster.run("DELETE FROM t WHERE id = 2", on: "other")
+            let sum = try await cluster.run(Self.sum, on: "test")
+            try await cluster.waitForFiles(of: [1, 2], names: ["test"])
+            try cluster.flip("test", on: 1)
+            try await cluster.verify()
+            try await cluster.waitForRepair()
+            try await cluster.makeLeader(1)
+            try await cluster.nodes.start(3)
+            try await cluster.nodes.waitUntilEqual()
+            #expect(!cluster.logged("Installed a snapshot").isEmpty)
+            try await cluster.makeLeader(3)
+            #expect(try await cluster.run(Self.sum, on: "test") == sum)
+            try await cluster.waitUntilHealthy()
+        }
+    }
+
     @Test func onlyMembersCanFetchADatabase() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.waitForFiles()
@@ -235,11 +264,11 @@ import Testing
     }
 
     /// Writes more than the log may keep, to another database.
-    private static func fillLog(of cluster: RepairCluster) async throws {
+    private static func fillLog(of cluster: RepairCluster, rows: Int = 320) async throws {
         try await cluster.run(
             """
             CREATE TABLE t (v);
-            WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 320)
+            WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT \(rows))
             INSERT INTO t SELECT zeroblob(65000) FROM c
             """, on: "large")
         for _ in 0..<7 { try await cluster.run("UPDATE t SET v = randomblob(65000)", on: "large") }
