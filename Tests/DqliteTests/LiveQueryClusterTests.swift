@@ -140,6 +140,29 @@ struct LiveQueryClusterTests {
         }
     }
 
+    /// A process that was paused during a query cannot tell that from a slow query.
+    @Test(arguments: [1, 2]) func onlyTheSecondTimeoutInARowEndsTheSequence(timeouts: Int) async throws {
+        let endless: DqliteQuery = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT count(*) FROM n"
+        try await Copies.with { copies in
+            let runs = Counter()
+            var results = copies[0].observe { snapshot in
+                guard runs.value.add(1, ordering: .relaxed).oldValue < timeouts else {
+                    return try await snapshot.value("SELECT balance FROM account WHERE id = 1", as: Int.self)
+                }
+                return try await snapshot.value(endless, as: Int.self, options: .init(timeout: .milliseconds(50)))
+            }.makeAsyncIterator()
+            guard timeouts == 1 else {
+                let error = await #expect(throws: DqliteError.self) { try await results.next() }
+                return #expect(error?.code == .deadlineExceeded)
+            }
+            for balance in [100, 99, 98] {
+                #expect(try await results.next() == balance)
+                runs.value.store(0, ordering: .relaxed)
+                try await copies[0].execute("UPDATE account SET balance = balance - 1 WHERE id = 1")
+            }
+        }
+    }
+
     @Test func misuseAndErrorsEndTheSequence() async throws {
         try await Copies.with { copies in
             let copy = copies[try await copies.roles().followers[0]]

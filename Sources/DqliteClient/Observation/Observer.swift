@@ -21,6 +21,8 @@ final class Observer<Value> {
     private var writeMark: UInt64?
     /// The number of results in a row that were equal to the one before.
     private var repeats = 0
+    /// Whether a query of the last run has timed out.
+    private var wasLate = false
     /// The run that knows that the loop is handling a result.
     private var workerRun: WorkerRun?
 
@@ -122,6 +124,12 @@ final class Observer<Value> {
         if let reason = summary.interruption {
             readers.avoid(session.address)
             throw Interruption(reason: reason)
+        }
+        // This process or the node may have been paused. A query that is too slow fails again.
+        let wasLate = exchange(&self.wasLate, with: false)
+        if case .failure(let error as DqliteError) = result, error.code == .deadlineExceeded, !wasLate {
+            self.wasLate = true
+            throw Interruption(reason: error)
         }
         let value = try result.get()
         options.context.awaitsChange = true
