@@ -154,8 +154,11 @@ public final class EngineSession: Sendable {
 
     /// Continues a result that its sink has paused. Does nothing if no result is paused. May be called from any thread.
     public func resume() {
-        self.resumes.increment()
-        self.act { $0.resume(now: self.clock.now) }
+        self.act {
+            // Count under the lock. Otherwise, one call could prevent a pause, and also end the next one.
+            self.resumes.increment()
+            return $0.resume(now: self.clock.now)
+        }
     }
 
     /// Ends the running operation soon with SQLITE_INTERRUPT (9), even if it is waiting or paused. An operation that
