@@ -269,11 +269,14 @@ public final class DqliteTestCluster: Sendable {
         }
     }
 
-    /// Waits until all running nodes have applied the same entries.
+    /// Waits until all running nodes have applied the same entries, including all writes that they have acknowledged.
     public func waitUntilEqual() async throws {
         while true {
-            let applied = self.state.withLock { $0.nodes.values.map(\.node) }.map { $0.status?.appliedIndex }
-            if Set(applied).count == 1 { return }
+            let nodes = self.state.withLock { $0.nodes.values.map(\.node) }
+            // The leader responds to a write before its applied index rises.
+            let newest = nodes.map(\.newestIndex.value).max() ?? 0
+            let applied = nodes.map { $0.status?.appliedIndex }
+            if Set(applied).count == 1, applied[0] ?? newest >= newest { return }
             try await self.pause()
         }
     }
