@@ -1,6 +1,6 @@
 import DqliteEngine
 import DqliteProtocol
-package import DqliteRaft
+import DqliteRaft
 import DqliteWire
 import Synchronization
 
@@ -13,7 +13,7 @@ import Synchronization
 #endif
 
 /// Stores a snapshot while it is being received. The methods may block on disk I/O, and are not called concurrently.
-package protocol SnapshotStorage: Sendable {
+protocol SnapshotStorage: Sendable {
     /// A complete snapshot, which can replace the databases and the log.
     associatedtype Installation: Sendable
 

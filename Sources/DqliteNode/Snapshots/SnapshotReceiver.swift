@@ -2,7 +2,7 @@ import DqliteFraming
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire
-package import NIOCore
+import NIOCore
 
 /// Receives a snapshot on a separate connection, and closes the connection afterwards.
 ///
@@ -270,25 +270,5 @@ extension SnapshotReceiver where Storage == IncomingSnapshot {
             open: { offer throws(SnapshotError) in
                 try IncomingSnapshot(in: directory, metadata: offer.metadata, maximumDatabases: limit, step: step)
             }, accept: accept, completed: completed)
-    }
-}
-
-extension SnapshotStorage {
-    /// Returns the handler for a connection on which another node sends a snapshot, and a closure that abandons the
-    /// snapshot. Call the closure on the event loop.
-    ///
-    /// - Parameters:
-    ///   - open: Creates the storage for a snapshot that the node has accepted. May block on disk I/O.
-    ///   - accept: Completes the promise if the node wants the snapshot. Otherwise, fails it with the reason.
-    ///   - completed: Called once, on the event loop, with the durable snapshot to install, or with an error.
-    package static func makeReceiver(
-        settings: SnapshotSettings, threads: DiskThreads,
-        open: @escaping @Sendable (SnapshotOffer) throws(SnapshotError) -> Self,
-        accept: @escaping @Sendable (SnapshotOffer, EventLoopPromise<Void>) -> Void,
-        completed: @escaping @Sendable (Result<Installation, SnapshotError>) -> Void
-    ) -> (handler: any ChannelHandler, cancel: (String) -> Void) {
-        let receiver = SnapshotReceiver(
-            settings: settings, threads: threads, open: open, accept: accept, completed: completed)
-        return (receiver, { receiver.cancel(because: $0) })
     }
 }

@@ -1,8 +1,8 @@
 import DqliteFraming
 import DqliteProtocol
-package import DqliteRaft
+import DqliteRaft
 import DqliteWire
-package import NIOCore
+import NIOCore
 
 /// Sends a snapshot on a separate connection, and closes the connection afterwards.
 final class SnapshotSender: ChannelInboundHandler {
@@ -149,20 +149,4 @@ final class SnapshotSender: ChannelInboundHandler {
 extension SnapshotFailed {
     /// The message for the other node.
     init(_ error: SnapshotError) { self.init(message: String(error.message.prefix(1000)).filter { $0 != "\0" }) }
-}
-
-extension SnapshotSource {
-    /// Returns the handler for a connection on which this node sends a snapshot, and a closure that abandons the
-    /// snapshot. Call the closure on the event loop.
-    ///
-    /// - Parameter completed: Called once, on the event loop, when the snapshot is durable at the receiver or has
-    ///   failed.
-    package func makeSender(
-        term: Term, metadata: SnapshotMetadata, settings: SnapshotSettings, threads: DiskThreads,
-        completed: @escaping @Sendable (Result<Void, SnapshotError>) -> Void
-    ) -> (handler: any ChannelHandler, cancel: (String) -> Void) {
-        let sender = SnapshotSender(
-            source: self, term: term, metadata: metadata, settings: settings, threads: threads, completed: completed)
-        return (sender, { sender.cancel(because: $0) })
-    }
 }

@@ -69,10 +69,8 @@ struct PeerRun {
     private func sendSnapshot() throws {
         let metadata = SnapshotMetadata(
             index: LogIndex(5), term: Term(2), configuration: Self.configuration, configurationIndex: LogIndex(1))
-        let sender = File().makeSender(
-            term: Term(2), metadata: metadata, settings: SnapshotSettings(), threads: .ofEventLoop
-        ) { _ in }
-        try self.channel.pipeline.syncOperations.addHandler(sender.handler)
+        let sender = SnapshotSender(source: File(), term: Term(2), metadata: metadata, threads: .ofEventLoop) { _ in }
+        try self.channel.pipeline.syncOperations.addHandler(sender)
     }
 
     private struct Receiver: PeerReceiver {
@@ -86,10 +84,9 @@ struct PeerRun {
         func contact(from node: NodeID) {}
 
         func snapshotReceiver(from node: NodeID) -> any ChannelHandler {
-            ReceivedFile.makeReceiver(
+            SnapshotReceiver(
                 settings: SnapshotSettings(), threads: .ofEventLoop,
-                open: { _ throws(SnapshotError) in ReceivedFile() }, accept: { $1.succeed(()) }, completed: { _ in }
-            ).handler
+                open: { _ throws(SnapshotError) in ReceivedFile() }, accept: { $1.succeed(()) }, completed: { _ in })
         }
     }
 
