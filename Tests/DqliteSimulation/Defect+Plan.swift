@@ -24,7 +24,6 @@ extension Defect {
         case .hasNoSecret: Self.attacks
         case .trustsSnapshots: Self.lostAcknowledgments
         case .snapshotWithoutIntent, .opensBeforeIntent, .pagesBeforeIntent: Self.snapshots
-        case .keepsPagesBeyondSize, .omitsDeletedDatabases: Self.busyTenants
         default: Plan(seed: seed)
         }
     }
@@ -199,22 +198,6 @@ extension Defect {
         plan.crashes.interval = .milliseconds(300)
         plan.crashes.downtime = .milliseconds(5)...(.seconds(1))
         plan.applyDelay = .zero...(.milliseconds(5))
-        return plan
-    }
-
-    /// Followers need snapshots, which an idle database holds back while others shrink and are deleted.
-    private static var busyTenants: Plan {
-        var plan = Self.quick
-        (plan.duration, plan.clients, plan.tenants) = (.seconds(8), 1, 3)
-        plan.thinkTime = .milliseconds(20)...(.milliseconds(100))
-        plan.tenantPause = .milliseconds(1)...(.milliseconds(40))
-        plan.network.delay = .microseconds(200)...(.milliseconds(2))
-        plan.storage.step = .microseconds(50)...(.microseconds(500))
-        (plan.checkpointInterval, plan.checkpointPages) = (.milliseconds(700), 8)
-        (plan.memberTimeout, plan.log.segmentSize) = (.milliseconds(100), 8 << 10)
-        plan.applyDelay = .zero...(.milliseconds(8))
-        (plan.crashes.interval, plan.crashes.leaderCrashes, plan.crashes.massCrashes) = (.seconds(1), 0, 0)
-        plan.crashes.downtime = .milliseconds(400)...(.seconds(1))
         return plan
     }
 

@@ -266,6 +266,20 @@ extension Plan {
         if self.storage.damageInterval != nil, random.once(in: 3) { self.damageMajority() }
         self.memoryPages = random.pick([nil, nil, 128])
         self.sessionsPerTerm = random.pick([nil, nil, nil, 100])
+        if self.tenants > 0, random.once(in: 5) {
+            self.speedUp()
+            for fault in Fault.allCases where ![.crashes, .tenants].contains(fault) && !random.once(in: 8) {
+                self.remove(fault)
+            }
+        }
+    }
+
+    /// Makes the machines fast and the tenants busy, so that their databases change many times between two faults.
+    mutating func speedUp() {
+        (self.duration, self.clients) = (.seconds(15), 1)
+        self.tenantPause = .milliseconds(1)...(.milliseconds(40))
+        self.network.delay = .microseconds(200)...(.milliseconds(2))
+        self.storage.step = .microseconds(50)...(.microseconds(500))
     }
 
     /// Lets the databases of all voters but one be damaged at the same time. The cluster can repair that only if all

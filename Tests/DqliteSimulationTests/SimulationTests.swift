@@ -99,7 +99,15 @@ import Testing
 
     @Test func databasesChangeTheirSizeWhileNodesNeedSnapshots() async {
         let result = await onOwnThread {
-            var trial = Trial(seed: 1, plan: Defect.omitsDeletedDatabases.plan(seed: 1).withEngine())
+            var plan = Plan()
+            plan.disableFaults()
+            plan.speedUp()
+            (plan.extraNodes, plan.tenants, plan.duration) = (0, 3, .seconds(8))
+            (plan.checkpointInterval, plan.checkpointPages) = (.milliseconds(700), 8)
+            (plan.memberTimeout, plan.log.segmentSize) = (.milliseconds(100), 8 << 10)
+            (plan.crashes.interval, plan.crashes.leaderCrashes, plan.crashes.massCrashes) = (.seconds(1), 0, 0)
+            plan.crashes.downtime = .milliseconds(400)...(.seconds(1))
+            var trial = Trial(seed: 1, plan: plan.withEngine())
             return trial.run()
         }
         #expect(result.violation == nil, "\(result.nodes.joined(separator: "\n"))")

@@ -76,6 +76,9 @@ extension RaftCore {
         let isLow = self.raft.capacity.files.map { $0 < self.settings.lowSpace } ?? false
         self.shortages.lowSince = isLow ? self.shortages.lowSince ?? now : nil
         if isLow || self.raft.capacity.logIsFull { self.truncateBecauseFull() }
+        #if PlantedDefects
+            if self.raft.defects.contains(.leadsWithoutApplying) { return }
+        #endif
         self.watchEngine()
 
         guard self.raft.role == .leader, self.transfer == nil, now >= self.shortages.nextTransfer ?? now else { return }
@@ -93,9 +96,6 @@ extension RaftCore {
     }
 
     private mutating func watchEngine() {
-        #if PlantedDefects
-            if self.raft.defects.contains(.leadsWithoutApplying) { return }
-        #endif
         let hadProblem = self.shortages.apply.problem != nil
         // The engine is closed while a snapshot is being installed.
         let isDue = self.raft.appliedIndex < self.raft.commitIndex && !self.storage.isSuspended

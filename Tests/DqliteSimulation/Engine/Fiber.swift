@@ -8,7 +8,9 @@ final class Fiber: @unchecked Sendable {
     @TaskLocal static var current: Fiber?
 
     private let condition = Condition()
+    /// The simulation's thread releases the work, because it may be the last owner of a node.
     private var body: (() -> Void)?
+    private var hasStarted = false
     /// Whether the fiber has control.
     private(set) var isRunning = false
     private var hasEnded = false
@@ -26,10 +28,9 @@ final class Fiber: @unchecked Sendable {
     /// - Parameter ended: Called on the simulation's thread when the work is done.
     func start(_ ended: @escaping () -> Void) {
         self.ended = ended
-        self.isRunning = true
+        (self.hasStarted, self.isRunning) = (true, true)
         let hasThread = startThread {
-            let body = self.body.take()
-            Self.$current.withValue(self) { body?() }
+            Self.$current.withValue(self) { self.body?() }
             self.hasEnded = true
             self.giveTurn()
         }
@@ -62,7 +63,7 @@ final class Fiber: @unchecked Sendable {
         self.isCancelled = true
         self.request = nil
         self.ended = nil
-        if self.body == nil { self.proceed() }
+        if self.hasStarted { self.proceed() }
     }
 
     private func proceed() {
@@ -83,6 +84,8 @@ final class Fiber: @unchecked Sendable {
 
     private func awaitTurn() {
         self.condition.withLock { while self.isRunning { self.condition.wait() } }
-        if self.hasEnded { self.ended.take()?() } else { self.request.take()?() }
+        guard self.hasEnded else { return self.request.take()?() ?? () }
+        self.ended.take()?()
+        self.body = nil
     }
 }

@@ -23,6 +23,11 @@ struct Simulate: ParsableCommand {
 
     /// The number of seeds in which every situation must occur.
     private static let longSeries = 300
+    /// Cases of `PlantedDefect`.
+    private static let defectsOfPrograms = [
+        "acknowledgesBeforeDurable", "removesAnyVote", "formsDuringRepair", "hidesDamageFromObservers",
+        "leadsWithoutApplying", "reservesNoSpace",
+    ]
 
     /// Has the options `--seed` and `--keep`.
     @ParentCommand var torture: Torture
@@ -35,15 +40,22 @@ struct Simulate: ParsableCommand {
     @Flag(help: "Continue after a seed has failed.") var keepGoing = false
     @Option(help: "Plant this defect, which needs the trait PlantedDefects, and succeed only if a seed finds it.")
     var defect: String?
+    @Flag(help: "Plant each defect that needs whole programs, one after another.") var defects = false
 
     func run() throws {
+        guard self.defects else {
+            return try self.runSeries(of: self.seeds ?? (self.seconds == nil ? 1 : .max), defect: self.defect)
+        }
+        for defect in Self.defectsOfPrograms { try self.runSeries(of: self.seeds ?? Self.longSeries, defect: defect) }
+    }
+
+    private func runSeries(of limit: Int, defect: String?) throws {
         let began = ContinuousClock.now
-        let limit = self.seeds ?? (self.seconds == nil ? 1 : .max)
         var (count, failures, total) = (0, 0, SeedResult())
         while count < limit, self.seconds.map({ .now - began < .seconds($0) }) ?? true {
             let seed = self.torture.seed + UInt64(count)
-            var result = try self.run(seed, defect: self.defect)
-            if self.twice, try self.run(seed, defect: self.defect) != result { result.violation = "the runs differ" }
+            var result = try self.run(seed, defect: defect)
+            if self.twice, try self.run(seed, defect: defect) != result { result.violation = "the runs differ" }
             count += 1
             total.situations.merge(result.situations, uniquingKeysWith: +)
             total.time += result.time

@@ -121,11 +121,11 @@ extension SimulatedCluster {
         }
     }
 
-    /// Gives a node a fault that lasts while a closure runs. The closure learns whether the node is off.
+    /// Gives a node a fault that lasts while a closure runs.
     func withLastingFault(
-        on number: Int, _ random: inout SeededRandom, _ body: (_ isOff: Bool) async throws -> Void
+        on number: Int, turningOff: Bool, _ random: inout SeededRandom, _ body: () async throws -> Void
     ) async throws {
-        let choice = max(0, random.below(10) - 2)
+        let choice = turningOff ? 0 : random.below(8)
         let fault = ["is off", "is paused", "is mute", "is deaf", "has a disk that hangs"].dropFirst(choice).first
         self.trace("node \(number) \(fault ?? "has a full disk") from now on")
         self.count(.lastingFault)
@@ -141,7 +141,7 @@ extension SimulatedCluster {
             case 4: SimulatedSystem.slowDisk(of: number, syncTime: self.plan.syncTime, hangingFor: .seconds(3600))
             default: self.fillDisk(of: number, leaving: random.pick([0, 1_000_000]))
             }
-            try await body(choice == 0)
+            try await body()
             self.machines[number]!.process?.signal(SIGCONT)
         }
         self.restoreNetwork()

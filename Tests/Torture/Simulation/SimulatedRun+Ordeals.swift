@@ -10,23 +10,29 @@ extension SimulatedRun {
         await self.require(problem, within: .seconds(60)) { try await client.execute("INSERT INTO mark VALUES (NULL)") }
     }
 
-    /// One node fails for good. Another one may have a damaged database, and the leader restarts (rules 51 and 53).
+    /// One node fails for good. Another one may have a damaged database, and the leader changes (rules 51 and 53).
     func surviveLastingFault(_ client: DqliteClient, _ random: inout SeededRandom) async throws {
         let nodes = await self.cluster.wanted.shuffled(using: &random)
-        let (damages, seed) = (random.once(in: 2), random.next())
-        try await self.cluster.withLastingFault(on: nodes[0], &random) { isOff in
+        let (damages, transfers, seed) = (random.once(in: 2), random.once(in: 2), random.next())
+        // The replacement of a whole node takes its vote, which the cluster needs if another fault shows late.
+        let mustBeOff = await !self.cluster.repairsSingleDatabases && damages
+        try await self.cluster.withLastingFault(on: nodes[0], turningOff: mustBeOff, &random) {
             let size = 7 << 20
             _ = try? await client.database(named: "large.db").execute(Self.filling(size))
             await pause(.seconds(3))
-            // The replacement of a whole node takes its vote, which the cluster needs if another fault shows late.
-            if damages, await self.cluster.repairsSingleDatabases || isOff {
+            if damages {
                 await self.cluster.damage(
                     nodes[1], Damage(way: .changed, file: .database, seed: seed), ReadClient.database)
                 _ = try await self.cluster.verify()
             }
             await pause(.seconds(5))
             try await self.requireObservers(on: Array(nodes.dropFirst()), client)
-            await self.cluster.restartLeader(unless: nodes[0])
+            if transfers {
+                self.cluster.trace("the leadership is offered to node \(nodes[0])")
+                _ = try? await self.cluster.administration.transferLeadership(to: UInt64(nodes[0]))
+            } else {
+                await self.cluster.restartLeader(unless: nodes[0])
+            }
             await self.requireWrite(client, "one faulty node stops the others")
         }
     }

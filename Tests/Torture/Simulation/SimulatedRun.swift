@@ -131,9 +131,11 @@ struct SimulatedRun: Sendable {
         }
         self.cluster.trace("all faults have ended")
         await self.requireRecovery()
-        guard plan.hasOrdeals, random.once(in: 2) else { return }
-        try await self.surviveLastingFault(client, &random)
-        await self.requireRecovery()
+        guard plan.hasOrdeals else { return }
+        for _ in 0..<random.below(3) {
+            try await self.surviveLastingFault(client, &random)
+            await self.requireRecovery()
+        }
     }
 
     private func runTenant(_ number: Int, _ client: DqliteClient) async throws {
@@ -148,7 +150,11 @@ struct SimulatedRun: Sendable {
 
     /// Checks that a write is durable on two disks when it is acknowledged (rules 20 and 46).
     private func checkDurability(_ client: DqliteClient) async throws {
-        try await Task.sleep(for: .milliseconds(700))
+        // The replacement of a node's data can be brief, and is the time with the fewest copies.
+        for _ in 0..<14 {
+            try await Task.sleep(for: .milliseconds(50))
+            if await self.cluster.lacksVoter { break }
+        }
         let (mark, losses) = ("<mark \(self.run.nextNumber())>", await self.cluster.losses)
         guard (try? await client.execute("INSERT INTO mark VALUES (\(mark))")) != nil else { return }
         await self.cluster.checkTwoDisks(have: mark, inDatabase: Self.marks, unlessLossesExceed: losses)
@@ -214,6 +220,11 @@ struct SimulatedRun: Sendable {
 }
 
 extension SimulatedCluster {
+    fileprivate var lacksVoter: Bool {
+        self.losses > 0
+            && self.wanted.contains { DamageAlarms.isReplacingData(in: self.machines[$0]!.disk.path + "/data") }
+    }
+
     fileprivate func checkTwoDisks(have mark: String, inDatabase name: String, unlessLossesExceed losses: Int) {
         guard self.losses == losses else { return }
         self.count(.checkedDisks)

@@ -42,7 +42,7 @@ struct SimulationPlan: Sendable {
         self.delay = .microseconds(random.pick([100, 1000, 10_000]))
         self.syncTime = .microseconds(random.pick([200, 3000, 30_000]))
         // With large segments, a full disk stops the databases before the log.
-        let (segmentSize, memory) = random.pick([(1, 4), (1, 16), (1, 256), (16, 4)])
+        let (segmentSize, memory) = random.pick([(1, 4), (1, 16), (1, 256), (16, 2), (16, 4)])
         self.settings = [
             "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=\(segmentSize)MiB",
             "MEMORY_LIMIT=\(memory)MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
