@@ -34,7 +34,8 @@ public struct EngineConfiguration: Sendable {
     /// with the session that has been idle the longest.
     public var maximumIdleWriters = 256
     /// The memory of a database's write connections, in bytes, above which the engine closes those of idle sessions.
-    /// Each connection has its own copy of the schema.
+    /// Each connection has its own copy of the schema. Up to 32 connections without a session, which wait for the next
+    /// one for 30 to 60 seconds, may use half as much in addition.
     public var maximumIdleWriterMemory = 128 << 20
     /// The maximum number of idle read connections of a database, which its sessions share. Connections that stay idle
     /// for 30 to 60 seconds are closed, even if there are only a few.

@@ -18,7 +18,7 @@ struct EngineReaderTests {
 
     /// Returns the number of compiled statements on each idle connection.
     private func idle(_ session: TestSession) -> [Int] {
-        session.session.database.idleReaders.withLock { $0.readers.map { $0.statements.count + $0.prepared.count } }
+        session.session.database.idleReaders.withLock { $0.all.map { $0.statements.count + $0.prepared.count } }
     }
 
     @Test("sessions that read one after the other share a connection and its compiled statements")
@@ -147,7 +147,7 @@ struct EngineReaderTests {
             func isLong() throws -> Bool {
                 let sql = Array(sql.utf8)
                 return try session.session.database.idleReaders.withLock { idle in
-                    let reader = try #require(idle.readers.last)
+                    let reader = try #require(idle.all.last)
                     return try #require(sql.withUnsafeBytes { reader.statements.statement(for: $0) }).isLong
                 }
             }

@@ -81,7 +81,7 @@ import Testing
         defer { engine.engine.abandon() }
         let sessions = [try engine.session(), try engine.session()]
         let database = sessions[0].session.database
-        func idle() -> Int { database.idleReaders.withLock { $0.readers.count } }
+        func idle() -> Int { database.idleReaders.withLock { $0.all.count } }
         func read(_ sessions: [TestSession]) throws {
             let sinks = try sessions.map {
                 try $0.startQuery("VALUES (1), (2)", sink: CollectingSink(pausesAfterEachPart: true))
@@ -93,7 +93,7 @@ import Testing
             for sink in sinks { #expect(sink.now.end == .rows) }
         }
         func wait() {
-            time.pass(Database.readerIdleLimit)
+            time.pass(Database.connectionIdleLimit)
             engine.engine.ring()
             engine.runJobs()
         }

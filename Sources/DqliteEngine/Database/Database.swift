@@ -136,7 +136,8 @@ final class Database: AlarmTarget {
     /// Called when a checkpoint has finished.
     let checkpointed: @Sendable () -> Void
     let lane: Lane
-    let idleReaders = Mutex(IdleReaders())
+    let idleReaders = Mutex(IdleConnections<Reader>())
+    let spareWriters = Mutex(IdleConnections<Writer>())
     let watchers = Mutex(ChangeWatchers())
     #if PlantedDefects
         let sharedWriter = Mutex(SharedWriter())
@@ -238,7 +239,7 @@ final class Database: AlarmTarget {
         if let deadline { self.setAlarm(at: deadline) }
         for (session, expiry) in expired { session?.writeLockTimedOut(expiry) }
         self.checkpointAlarm(now: now)
-        self.closeUnusedReaders(now: now)
+        self.closeUnusedConnections(now: now)
         if self.state.withLock({ exchange(&$0.wakesLane, with: false) || $0.held != nil }) { self.lane.wake() }
     }
 
@@ -368,6 +369,7 @@ final class Database: AlarmTarget {
             }
         }
         if let lost {
+            self.closeSpareWriters()
             for waiter in lost.dropped { waiter.session.commitReached(waiter.ticket, .dropped(loss)) }
             let writer = self.state.withLock { $0.queue.holder?.owner }
             for session in lost.sessions {

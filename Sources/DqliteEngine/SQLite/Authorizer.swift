@@ -56,6 +56,10 @@ final class Authorizer {
     /// The reason for the last rejection.
     var rejection: String?
     var findings = Findings()
+    /// Whether a statement has ever been allowed to use TEMP objects, or to change a setting other than `query_only`. A
+    /// PRAGMA can take effect even if its compilation fails afterwards.
+    private(set) var hasAllowedState = false
+    var hasAllowedQueryOnly = false
     /// Whether VACUUM is running. It runs its own statements, including BEGIN and ATTACH of a database without a name,
     /// which the authorizer would otherwise reject.
     var isVacuuming = false
@@ -97,10 +101,19 @@ final class Authorizer {
                 guard let context else { return SQLITE_DENY }
                 let authorizer = Unmanaged<Authorizer>.fromOpaque(context).takeUnretainedValue()
                 if action == SQLITE_FUNCTION, trigger == nil { authorizer.noteOwnCall(of: second) }
+                defer { authorizer.noteState() }
                 if authorizer.allows(action, first, second, database) { return SQLITE_OK }
                 defer { authorizer.skipsAction = false }
                 return authorizer.skipsAction ? SQLITE_IGNORE : SQLITE_DENY
             }, Unmanaged.passUnretained(self).toOpaque())
+    }
+
+    private func noteState() {
+        if self.isOff { return }
+        if self.findings.changesTemporary { self.hasAllowedState = true }
+        guard self.findings.pragmaIsSetting else { return }
+        let isQueryOnly = self.findings.pragma?.lowercased() == "query_only"
+        if isQueryOnly { self.hasAllowedQueryOnly = true } else { self.hasAllowedState = true }
     }
 
     private func noteOwnCall(of function: UnsafePointer<CChar>?) {

@@ -144,6 +144,15 @@ final class Connection {
     /// Whether a transaction has opened a snapshot of the database.
     var hasSnapshot: Bool { sqlite3_txn_state(self.handle, "main") != SQLITE_TXN_NONE }
 
+    /// Whether no transaction is open, and no statement is running.
+    var isIdle: Bool {
+        var next = sqlite3_next_stmt(self.handle, nil)
+        while let statement = next, sqlite3_stmt_busy(statement) == 0 {
+            next = sqlite3_next_stmt(self.handle, statement)
+        }
+        return next == nil && self.isInAutocommit && !self.hasSnapshot
+    }
+
     /// The last inserted rowid and the number of changed rows, for the response to Exec and ExecSQL. The connection
     /// keeps both numbers until a statement changes them.
     var result: ResultResponse {
@@ -158,8 +167,13 @@ final class Connection {
         var total: Int64 = 0
     }
 
-    /// The counts of the session's earlier connection. ``rowsHaveChanged()`` sets `latest` to 0.
+    /// The counts of the session's earlier connection, without the changes of this connection's earlier sessions.
+    /// ``rowsHaveChanged()`` sets `latest` to 0.
     private var earlierCounts = ChangeCounts()
+    private var replacesCounts = false
+
+    /// Whether SQLite's own result of `changes()` is not 0.
+    var hasChanges: Bool { sqlite3_changes64(self.handle) != 0 }
 
     var counts: ChangeCounts {
         let latest = sqlite3_changes64(self.handle)
@@ -171,8 +185,10 @@ final class Connection {
     /// Continues the counts of the session's earlier connection. SQLite cannot set them, so this replaces the functions
     /// that return them.
     func continueCounts(from earlier: ChangeCounts) {
-        guard earlier != ChangeCounts() else { return }
         self.earlierCounts = earlier
+        self.earlierCounts.total -= sqlite3_total_changes64(self.handle)
+        // Do this only once, because SQLite compiles all statements again afterwards.
+        guard self.earlierCounts != ChangeCounts(), !exchange(&self.replacesCounts, with: true) else { return }
         let context = Unmanaged.passUnretained(self).toOpaque()
         let flags = SQLITE_UTF8 | SQLITE_INNOCUOUS
         sqlite3_create_function_v2(
@@ -193,9 +209,11 @@ final class Connection {
 
     /// Sets the result of `changes()` to 0 if a statement that would have changed rows could not begin, as SQLite does.
     func resetChanges(of statement: Statement) {
-        // SQLite also does this when it explains the statement.
-        if statement.traits.contains(.changesRows) { try? self.execute("EXPLAIN \(statement.sql)") }
+        if statement.traits.contains(.changesRows) { self.resetChanges(explaining: statement.sql) }
     }
+
+    /// SQLite sets the result of `changes()` to 0 when it explains a statement that changes rows.
+    func resetChanges(explaining sql: String) { try? self.execute("EXPLAIN \(sql)") }
 
     /// The message of the last error.
     var message: String { String(cString: sqlite3_errmsg(self.handle)) }
@@ -267,7 +285,8 @@ final class Connection {
     /// Whether the connection uses so much memory that it should not stay open while it is idle.
     var isLarge: Bool { self.memory.used > 32 << 20 }
 
-    private var lastSize = 0
+    /// The last result of ``takeNewSize()``.
+    private(set) var lastSize = 0
 
     /// Returns the memory that the connection uses for its schema, caches, and statements, in bytes. Returns `nil` if
     /// it has changed little since the last call.

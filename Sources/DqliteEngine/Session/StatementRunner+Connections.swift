@@ -15,20 +15,35 @@ extension StatementRunner {
                 code: FailureCode.readOnly,
                 message: "a live query can only read the database; this statement writes, or needs a session")
         case .overlay:
-            if let overlay = self.overlay { return overlay.connection }
+            if let writer = self.findWriter() { return writer.connection }
             let generation = try self.database.beginOverlay()
             let connection = try self.connectOverlay()
             // A statement that only read when it was compiled may write when it runs.
             if self.mode == .readOnly { try connection.execute("PRAGMA query_only = ON") }
-            sqlite3_set_last_insert_rowid(connection.handle, self.lastInsertRowID)
             if self.isStateless { connection.requireInsertedRow() }
-            connection.continueCounts(from: self.counts)
-            self.overlay = OwnConnection(
-                connection: connection, generation: generation,
-                statements: StatementCache(capacity: self.configuration.statementCacheCapacity))
-            self.database.overlayOpened(by: self.number, memory: 0)
+            let capacity = self.configuration.statementCacheCapacity
+            self.own(Writer(connection: connection, generation: generation, statementCapacity: capacity))
             return connection
         }
+    }
+
+    /// Whether the session's connection on the overlay is set up like that of any other such session.
+    private var sharesWriters: Bool { !self.isStateless && self.mode != .readOnly }
+
+    /// Returns the session's connection on the overlay, or takes a spare one. Returns `nil` if there is none.
+    func findWriter() -> Writer? {
+        if self.overlay == nil, self.sharesWriters, !self.holdsSnapshot, let spare = self.database.takeWriter() {
+            self.own(spare)
+        }
+        return self.overlay
+    }
+
+    private func own(_ writer: Writer) {
+        writer.connection.progress.stopFlag = self.stopFlag
+        sqlite3_set_last_insert_rowid(writer.connection.handle, self.lastInsertRowID)
+        writer.connection.continueCounts(from: self.counts)
+        self.overlay = writer
+        self.database.overlayOpened(by: self.number, memory: writer.connection.lastSize)
     }
 
     private func openReader() throws(EngineError) -> Reader {
@@ -134,9 +149,12 @@ extension StatementRunner {
         throw abort ?? self.database.lastLoss.error(outcome: .notCommitted)
     }
 
-    /// Closes the overlay connection and everything that belongs to it.
-    func dropOverlay() {
-        guard let connection = self.overlay?.connection else { return }
+    /// Gives up the overlay connection and everything that belongs to it.
+    ///
+    /// - Parameter reusing: Whether another session may get the connection. No operation may be running then.
+    func dropOverlay(reusing: Bool = false) {
+        guard let writer = self.overlay else { return }
+        let connection = writer.connection
         self.lastInsertRowID = sqlite3_last_insert_rowid(connection.handle)
         self.counts = connection.counts
         self.stopFlag.attach(nil)
@@ -144,11 +162,13 @@ extension StatementRunner {
         if self.execution?.run.view == .overlay { self.execution?.run.statement = nil }
         self.overlay = nil
         self.database.overlayClosed(by: self.number)
+        guard reusing, self.sharesWriters, writer.generation == self.database.generation, writer.clean() else { return }
+        self.database.returnWriter(writer)
     }
 
-    /// Closes the overlay connection to make space for others, unless the session still needs it.
+    /// Gives up the overlay connection to make space for others, unless the session still needs it.
     func releaseOverlay() {
-        if !self.isPinned, !self.holdsWriteLock { self.dropOverlay() }
+        if !self.isPinned, !self.holdsWriteLock { self.dropOverlay(reusing: self.execution == nil) }
     }
 
     /// Selects the view for the current statement, and returns the connection on it.

@@ -71,7 +71,7 @@ extension StatementRunner {
             }
             view = .overlay
         }
-        if view == .overlay, let statement = self.overlay?.statements.statement(for: text), !statement.isOutdated {
+        if view == .overlay, let statement = self.findWriter()?.statements.statement(for: text), !statement.isOutdated {
             return try self.found(statement, tail: sql.count, on: .overlay)
         }
         switch thread {

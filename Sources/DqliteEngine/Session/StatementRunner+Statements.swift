@@ -176,6 +176,7 @@ extension StatementRunner {
         }
         let traits = statement.traits
         if traits.contains(.readsPragma) { connection.refreshSchema() }
+        if traits.contains(.changesRows) { self.overlay?.willChangeRows(with: statement) }
         // BEGIN, SAVEPOINT, and ROLLBACK return no data, so their responses need not wait for a commit.
         if connection.view == .overlay, !traits.contains(.isTransactionControl) || traits.contains(.mayCommit) {
             execution.effects.sawOverlay = true

@@ -22,23 +22,6 @@ final class StatementRunner: @unchecked Sendable {
         case awaitsLeadership
     }
 
-    /// The session's own connection, which is on the overlay.
-    struct OwnConnection {
-        let connection: Connection
-        /// The generation of the overlay that the connection uses.
-        let generation: UInt64
-        var statements: StatementCache
-        /// Whether the connection has TEMP objects or changed settings.
-        var hasOwnState = false
-        /// Whether everything that the snapshot of the open transaction shows is known to be committed.
-        var snapshotIsCommitted = false
-
-        /// The newest transaction whose changes the connection may have read, or `nil` if the overlay was discarded.
-        var newestTransaction: OverlayTransaction? {
-            self.connection.gate.map { OverlayTransaction(generation: self.generation, sequence: $0) }
-        }
-    }
-
     /// The number of the session, by which the database knows it.
     let number: UInt64
     let database: Database
@@ -53,7 +36,8 @@ final class StatementRunner: @unchecked Sendable {
 
     /// The borrowed connection on the committed view, while a request uses it.
     var reader: Reader?
-    var overlay: OwnConnection?
+    /// The session's own connection.
+    var overlay: Writer?
     /// The last inserted rowid of the previous overlay connection.
     var lastInsertRowID: Int64 = 0
     /// The numbers of changed rows of the previous overlay connection.
@@ -437,7 +421,8 @@ final class StatementRunner: @unchecked Sendable {
     }
 
     func close() {
-        self.execution = nil
+        // An operation that has not ended may still own statements.
+        let isIdle = self.execution.take() == nil
         self.registry.removeAll()
         self.overlay?.connection.rollBack()
         self.database.releaseWriteLock(self.number)
@@ -445,7 +430,7 @@ final class StatementRunner: @unchecked Sendable {
         // Do not return the reader for other sessions, because a statement may still be active on it.
         self.snapshot.close()
         self.reader = nil
-        self.dropOverlay()
+        self.dropOverlay(reusing: isIdle)
     }
 
     /// Rolls back the transaction if a statement has locked the database for writing although the session does not hold
