@@ -5,7 +5,9 @@ struct LogWorker: Sendable {
     /// Zeros to write after a small group, so that the next groups overwrite them. The first write to space that is
     /// allocated but was never written requires an extra file system transaction, which makes the next sync take about
     /// 50% longer.
-    private static let zeros = [UInt8](repeating: 0, count: 1 << 20)
+    private static let zeroedAhead = 1 << 20
+    /// The zeros of one write. The system may cache a write as one unit, which each small group then writes out again.
+    private static let zeros = [UInt8](repeating: 0, count: 16 << 10)
     /// The maximum size of a group that is followed by zeros. Larger groups do not benefit from them.
     private static let smallGroup = 64 << 10
 
@@ -73,8 +75,10 @@ struct LogWorker: Sendable {
             guard let file = self.file else { preconditionFailure("records need a segment") }
             try Self.write(group.pieces, to: file, at: group.offset)
             if group.end > self.zeroedUpTo, group.end - group.offset <= Self.smallGroup {
-                self.zeroedUpTo = min(group.end + Self.zeros.count, file.size)
-                try Self.write([Self.zeros], limit: self.zeroedUpTo - group.end, to: file, at: group.end)
+                self.zeroedUpTo = min(group.end + Self.zeroedAhead, file.size)
+                for offset in stride(from: group.end, to: self.zeroedUpTo, by: Self.zeros.count) {
+                    try Self.write([Self.zeros], limit: self.zeroedUpTo - offset, to: file, at: offset)
+                }
             }
             try file.sync()
         case .retire(let number):
