@@ -451,7 +451,8 @@ public final class Engine: Sendable {
         }
         _ = remaining.wait(atMost: end - .now) { $0 == 0 ? () : nil }
         let databases = self.state.withLock { $0.databases.values.map(\.database) }
-        for database in databases { database.finish(by: end) }
+        // An engine without threads runs no job by itself.
+        FinalCheckpoints(of: databases, by: end).run(withHelpOf: self.configuration.time == nil ? self.lanePool : nil)
         self.pool.stop()
         self.lanePool.stop()
         self.checkpointPool.stop()

@@ -5,8 +5,8 @@ import NIOCore
 import NIOPosix
 
 extension DqliteNodeConfiguration {
-    /// Returns the configuration of an engine with databases in `directory`.
-    func engine(in directory: String) -> EngineConfiguration {
+    /// Returns the configuration of a node's engine with databases in `directory`.
+    func engine(of id: NodeID, in directory: String) -> EngineConfiguration {
         var engine = EngineConfiguration(directory: directory)
         engine.writeTimeout = self.timeouts.write
         engine.maximumDatabases = self.limits.databases
@@ -26,8 +26,11 @@ extension DqliteNodeConfiguration {
         engine.maximumStatementMemory = self.storage.maximumStatementMemory
         engine.maximumConnectionMemory = self.storage.maximumConnectionMemory
         engine.maximumTemporarySize = self.storage.maximumTemporarySize
-        engine.checkpointPages = self.storage.checkpointPages
-        engine.checkpointIdleLimit = self.storage.checkpointIdleLimit
+        // A checkpoint delays the syncs of the log, which a majority hides only if each node has its own moment. The
+        // golden ratio keeps the shares of small IDs far apart.
+        let share = 1 - Double((id.rawValue &* 0x9e37_79b9_7f4a_7c15) >> 48) / Double(4 << 16)
+        engine.checkpointPages = Int((Double(min(self.storage.checkpointPages, 1 << 40)) * share).rounded(.up))
+        engine.checkpointIdleLimit = self.storage.checkpointIdleLimit * share
         return engine
     }
 

@@ -328,7 +328,8 @@ public struct DqliteNodeConfiguration: Sendable {
             set { self.chosen.maximumTemporarySize = newValue }
         }
         /// The number of committed pages of 4 KiB that the database file may lack before a checkpoint copies them
-        /// there: at most 2^30.
+        /// there: at most 2^30. Each node lowers this limit and the next one by up to a quarter, depending on its ID,
+        /// so that the nodes do not wait for their disks at the same moment.
         public var checkpointPages = 4096
         /// The time after which a checkpoint runs regardless of the number of pages. Otherwise, an idle database would
         /// prevent the log from being truncated.

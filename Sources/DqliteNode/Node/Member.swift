@@ -139,7 +139,7 @@ final class Member: Sendable {
 
     /// Opens an engine, and applies all entries up to `applied`.
     func makeEngine(applied: LogIndex) throws -> Engine {
-        var configuration = self.configuration.engine(in: self.directory.databases)
+        var configuration = self.configuration.engine(of: self.id, in: self.directory.databases)
         configuration.checksumDirectory = self.directory.checksums
         configuration.hasOtherCopies = { [weak self] in self?.hasOtherCopies ?? false }
         configuration.usesParts = { [weak driver = self.driver] in

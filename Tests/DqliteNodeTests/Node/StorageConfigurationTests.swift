@@ -1,5 +1,6 @@
 import DqliteEngine
 import DqliteLog
+import DqliteRaft
 import Testing
 
 @testable import DqliteNode
@@ -15,10 +16,21 @@ struct StorageConfigurationTests {
         return configuration
     }
 
+    @Test func nodesCheckpointAtDifferentMomentsWithinTheirSettings() {
+        let configuration = self.configuration()
+        let engines = (1...5).map { configuration.engine(of: NodeID($0), in: "databases") }
+        let (pages, limits) = (engines.map(\.checkpointPages).sorted(), engines.map(\.checkpointIdleLimit).sorted())
+        #expect(pages[0] >= 3072 && pages[4] <= 4096 && limits[0] >= .seconds(22.5) && limits[4] <= .seconds(30))
+        #expect(zip(pages, pages.dropFirst()).allSatisfy { $1 - $0 > 100 })
+        #expect(zip(limits, limits.dropFirst()).allSatisfy { $1 - $0 > .seconds(1) })
+    }
+
     @Test func defaultsMatchEngineAndLog() throws {
         let configuration = self.configuration()
         try configuration.validate()
-        let (engine, expected) = (configuration.engine(in: "databases"), EngineConfiguration(directory: "databases"))
+        let (engine, expected) = (
+            configuration.engine(of: NodeID(0), in: "databases"), EngineConfiguration(directory: "databases")
+        )
         #expect(engine.directory == expected.directory)
         #expect(engine.batchesInFlight == expected.batchesInFlight)
         #expect(engine.maximumTransactionSize == EngineConfiguration.largestTransaction)
@@ -49,7 +61,7 @@ struct StorageConfigurationTests {
             $0.logSegmentSize = 2 << 20
         }
         try configuration.validate()
-        let (engine, log) = (configuration.engine(in: "databases"), configuration.log)
+        let (engine, log) = (configuration.engine(of: NodeID(0), in: "databases"), configuration.log)
         #expect(engine.batchesInFlight == 2 && !engine.pacesBatches)
         #expect(engine.maximumTransactionSize == 100 << 20)
         #expect(engine.maximumStatementDuration == .seconds(10))
