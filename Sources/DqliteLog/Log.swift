@@ -477,6 +477,12 @@ public final class Log: Sendable {
     /// - Returns: `true` if a pass over the log has ended. The next call starts another one.
     /// - Throws: ``LogError/damaged(file:offset:reason:)``, or the error that has already stopped the log.
     public func scan(maximumSize: Int, stopsAtDamage: Bool = true) throws(LogError) -> Bool {
+        try self.scan(maximumSize: maximumSize) { _ in stopsAtDamage }
+    }
+
+    /// - Parameter stops: Returns whether damage stops the log. Its argument says whether the damage is in a segment
+    ///   that the log no longer writes.
+    package func scan(maximumSize: Int, stops: (_ isOld: Bool) -> Bool) throws(LogError) -> Bool {
         let (parts, manifest) = try self.state.withLock { (state) throws(LogError) -> ([LogScan.Part], [any LogFile]) in
             if let failure = state.machine.failure { throw failure }
             let parts = state.machine.segmentsOnDisk.map { segment in
@@ -504,7 +510,8 @@ public final class Log: Sendable {
                 return try scan.advance(over: parts, logID: self.logID, maximumSize: maximumSize)
             }
         } catch {
-            guard self.stop(ifDamage: stopsAtDamage ? error : nil, in: segment) else { return false }
+            let isOld = parts.dropLast().contains { $0.segment == segment }
+            guard self.stop(ifDamage: stops(isOld) ? error : nil, in: segment) else { return false }
             throw error
         }
     }

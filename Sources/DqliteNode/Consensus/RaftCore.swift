@@ -55,7 +55,7 @@ package struct RaftCore: Sendable {
         case persisted(UInt64)
         /// The log has failed.
         case failed(String)
-        /// The databases are damaged, but the log is intact (rule 46). This lasts until the node restarts.
+        /// The data is damaged, but the log still stores entries (rule 46). This lasts until the node restarts.
         case damaged
         case applied(LogIndex)
         /// The databases no longer need the log up to an index.

@@ -33,10 +33,13 @@ extension Member {
             guard try await DqliteNode.blocking({ try self.directory.identity() }) != nil else {
                 throw DqliteNodeError.damage(.dataDirectory, "\(self.directory.identityPath) is missing")
             }
-            // A single node continues, because only its memory may still have all the data.
-            let stops = self.hasOtherVoters
-            while try await !DqliteNode.blocking({ try self.log.scan(maximumSize: Self.scanStep, stopsAtDamage: stops) }
-            ) {
+            // A single node continues, because only its memory may still have all the data. So does one that can still
+            // store entries, because the others may need its vote (rule 46).
+            let (isAlone, awaitsTurn) = (
+                !self.hasOtherVoters, self.driver.view.configuration.version >= .databaseRepairs
+            )
+            let stops = { @Sendable (isOld: Bool) in !isAlone && !(isOld && awaitsTurn) }
+            while try await !DqliteNode.blocking({ try self.log.scan(maximumSize: Self.scanStep, stops: stops) }) {
                 try await Task.sleep(for: pause)
             }
         } catch {

@@ -173,6 +173,25 @@ import Testing
         }
     }
 
+    @Test func followersWithDamageInOldEntriesAreReplacedInTurn() async throws {
+        try await RepairCluster.with { cluster in
+            let sum = try await cluster.run(Self.sum, on: "test")
+            try await Self.fillLog(of: cluster, rows: 8)
+            try await cluster.makeLeader(1)
+            try await cluster.nodes.waitUntilEqual()
+            for id: UInt64 in 2...3 { try cluster.flipOldestSegment(on: id) }
+            #expect(try await cluster.verify().count == 2)
+            for id: UInt64 in 2...3 { try #require(cluster.nodes.node(id)?.member.withLock { $0?.log.damage } == nil) }
+            try await cluster.wait { cluster.logged("This node is repaired").count == 2 }
+            let steps = cluster.log.events.withLock { $0.map(\.message) }.compactMap { message in
+                message.hasPrefix("Moved this") ? "moved" : message.contains("votes again") ? "votes" : nil
+            }
+            #expect(steps.firstIndex(of: "votes") ?? .max < steps.lastIndex(of: "moved") ?? 0, "\(steps)")
+            try await cluster.waitUntilHealthy()
+            #expect(try await cluster.run(Self.sum, on: "test") == sum)
+        }
+    }
+
     @Test func onlyMembersCanFetchADatabase() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.waitForFiles()

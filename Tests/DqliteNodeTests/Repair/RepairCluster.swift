@@ -132,8 +132,15 @@ struct RepairCluster {
     }
 
     /// Changes a byte in the fifth page of a database file.
-    func flip(_ name: String, on id: UInt64) throws {
-        let file = try FileHandle(forUpdating: URL(filePath: "\(self.directory(id))/databases/\(name)"))
+    func flip(_ name: String, on id: UInt64) throws { try Self.flip("\(self.directory(id))/databases/\(name)") }
+
+    func flipOldestSegment(on id: UInt64) throws {
+        let names = try FileManager.default.contentsOfDirectory(atPath: self.directory(id) + "/log")
+        try Self.flip("\(self.directory(id))/log/" + #require(names.filter { $0.hasPrefix("segment-0") }.min()))
+    }
+
+    private static func flip(_ path: String) throws {
+        let file = try FileHandle(forUpdating: URL(filePath: path))
         try file.seek(toOffset: 20000)
         let byte = try #require(try file.read(upToCount: 1)?.first)
         try file.seek(toOffset: 20000)
