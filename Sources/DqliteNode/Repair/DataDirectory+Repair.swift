@@ -73,6 +73,18 @@ extension DataDirectory {
         try SnapshotFiles.syncDirectory(self.path)
     }
 
+    /// Returns the path of a database among the old files, or `nil` if there is none. These files are then never
+    /// removed, because they may have its last good copy. Blocks on disk I/O.
+    func keepOldFile(of key: DatabaseKey) throws(SnapshotError) -> String? {
+        let path = "\(self.damaged)/databases/\(key)"
+        guard try SnapshotFiles.exists(path) else { return nil }
+        if try !SnapshotFiles.exists(self.damaged + Self.keep) {
+            close(try SnapshotFiles.create(self.damaged + Self.keep))
+        }
+        try SnapshotFiles.syncDirectory(self.damaged)
+        return path
+    }
+
     /// Removes the old files, unless they differ from the other copies, or are not known to belong to the cluster.
     /// Blocks on disk I/O.
     ///

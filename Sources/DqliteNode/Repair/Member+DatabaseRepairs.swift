@@ -63,6 +63,8 @@ extension Member {
     /// database was deleted.
     private func attemptRepair(of key: DatabaseKey, in engine: Engine) async throws -> NodeID {
         var repair = try await DatabaseRepair(of: key, in: engine, self)
+        let isLost = self.log.status.checkpoints[key]?.isLost == true
+        let oldFile = isLost ? try await DqliteNode.blocking { try self.directory.keepOldFile(of: key) } : nil
         if let deletion = engine.skippedDeletion(of: key) {
             defer { engine.endWaitsForRepair(of: key) }
             try await repair.beginAgain(atDeletion: deletion)
@@ -96,6 +98,7 @@ extension Member {
                 "Log size limit reached; removing the entries that a damaged database lacks",
                 metadata: ["dqlite.database": "\(key)"])
         }
+        if let oldFile { reasons.append("\(oldFile) may be intact, so salvage the database from this node") }
         throw SnapshotError(.peer, others.isEmpty ? "there is no other member" : reasons.joined(separator: "; "))
     }
 

@@ -192,6 +192,29 @@ import Testing
         }
     }
 
+    @Test func replacedNodeKeepsTheLastGoodCopy() async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.waitForFiles()
+            try await cluster.stop(3)
+            let good = try Data(contentsOf: URL(filePath: cluster.directory(3) + "/databases/test"))
+            for id: UInt64 in 1...2 {
+                try await cluster.stop(id)
+                try await cluster.nodes.start(id) { $0.smallLogSize = 3 << 20 }
+            }
+            try await Self.fillLog(of: cluster, rows: 16)
+            try Data().write(to: URL(filePath: cluster.directory(3) + "/identity"))
+            for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
+            try await cluster.verify()
+            try await cluster.nodes.start(3)
+            try await cluster.wait { cluster.logged("Cannot repair").count >= 3 }
+            #expect(
+                cluster.logged("Cannot repair").count { $0.contains("3/damaged/databases/test may be intact") } == 1)
+            try await cluster.client.deleteDatabase(named: "test")
+            try await cluster.wait { !cluster.logged("This node is repaired").isEmpty }
+            #expect(try Data(contentsOf: URL(filePath: cluster.directory(3) + "/differing-1/databases/test")) == good)
+        }
+    }
+
     @Test func onlyMembersCanFetchADatabase() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.waitForFiles()
