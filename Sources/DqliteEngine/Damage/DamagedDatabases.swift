@@ -41,6 +41,10 @@ final class DamagedDatabases: Sendable {
     /// The oldest entry that a damaged database lacks.
     var oldestSkipped: LogIndex? { self.databases.withLock { $0.values.compactMap(\.skipped?.lowerBound).min() } }
 
+    var isDeleting: Bool {
+        self.databases.withLock { $0.values.contains { $0.proposedDeletions > 0 || !$0.waiters.isEmpty } }
+    }
+
     subscript(key: DatabaseKey) -> Damage? { self.databases.withLock { $0[key] } }
 
     /// Changes the state of a database, or returns `nil` if it is not damaged.

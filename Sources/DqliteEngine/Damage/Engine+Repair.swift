@@ -63,6 +63,9 @@ extension Engine {
     /// Returns the newest skipped entry that deletes a damaged database, or `nil` if there is none.
     package func skippedDeletion(of key: DatabaseKey) -> LogIndex? { self.parts.damaged[key]?.deletion }
 
+    /// Whether a client waits for this leader to delete a damaged database.
+    package var isDeletingDamagedDatabase: Bool { self.parts.damaged.isDeleting }
+
     /// Records whether no member that responds has a good copy. The leader then reports SQLITE_CORRUPT to clients, and
     /// lets them delete or replace the database.
     package func setUnavailable(_ isUnavailable: Bool, _ key: DatabaseKey) {

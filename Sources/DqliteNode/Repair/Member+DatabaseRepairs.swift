@@ -120,6 +120,10 @@ extension Member {
                     $0.index > 0 && voters.contains(NodeID($0.serverID)) && $0.databases.allSatisfy(\.damage.isEmpty)
                 }
             guard let successor = intact.max(by: { $0.index < $1.index }), isDue(self.state.current) else { continue }
+            // A deletion may heal the others first, and an import may follow it.
+            guard let engine = self.engines.engine, !engine.isDeletingDamagedDatabase, !engine.damage.isEmpty else {
+                continue
+            }
             // Each attempt pauses the writes to all databases, so wait before the next one.
             try? await self.transferLeadership(to: NodeID(successor.serverID))
             try await self.state.wait(until: { !$0.hasDamagedDatabases }, atMost: .seconds(4))

@@ -80,9 +80,11 @@ import Testing
             }
             try await cluster.run("DELETE FROM t", on: "third")
             let members = ["--members", cluster.addresses.joined(separator: ",")]
+            let term = cluster.nodes.node(1)?.status?.term
             let imported = try await Tool.run(["import"] + members + ["--replace", "test", backup])
             #expect(imported.status == 0, "\(imported.output)")
             try await cluster.client.deleteDatabase(named: "other")
+            #expect(cluster.nodes.node(1)?.status?.term == term)
             #expect(try await cluster.client.value("SELECT count(*) FROM t", as: Int.self) == 2000)
             #expect(try await cluster.client.databaseNames() == ["test", "third"])
             try await cluster.waitUntilHealthy()
