@@ -35,7 +35,9 @@ struct BackupCommand: AsyncParsableCommand {
         }
     }
 
-    func run() async throws {
+    func run() async throws { try await DatabaseFailure.repeatingOnce(self.save) }
+
+    private func save() async throws {
         let line = ProgressLine("Looking for the leader")
         defer { line.end() }
         try await cancelingOnSignals { [database, path = self.file, timeout = self.stallTimeout ?? .seconds(20)] in

@@ -156,6 +156,19 @@ struct Addresses: ExpressibleByArgument {
 
 /// The error of a client, with the messages that users of the command line need.
 struct DatabaseFailure: Error, CustomStringConvertible {
+    /// Runs `body` a second time if the leader has rejected it, for example because it has just found damage in the
+    /// database. A new session waits until some leader can serve that database.
+    static func repeatingOnce(if mayRepeat: () async -> Bool = { true }, _ body: () async throws -> Void) async throws {
+        do {
+            try await body()
+        } catch {
+            guard let cause = (error as? Self)?.error ?? (error as? ScriptFailure)?.cause,
+                cause.code == .notLeader || cause.code == .leadershipLost, cause.canBeRetried, await mayRepeat()
+            else { throw error }
+            try await body()
+        }
+    }
+
     let error: DqliteError
     /// The state of each node, if no leader was found.
     var causes: [String] = []

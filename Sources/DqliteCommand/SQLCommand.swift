@@ -63,22 +63,37 @@ struct SQLCommand: AsyncParsableCommand {
             var shell = Shell(self)
             return try await shell.run()
         }
-        try await self.withRunner(formatter: self.formatter) { runner in
-            if let sql = self.sql {
-                try await Self.run(argument: sql, with: runner)
-            } else {
-                while case let bytes = try await StandardStreams.input(), !bytes.isEmpty { try await runner.run(bytes) }
-                try await runner.run([], isLast: true)
+        var last: ScriptRunner?
+        var input: [UInt8] = []
+        try await DatabaseFailure.repeatingOnce {
+            await last?.isUntouched ?? false
+        } _: {
+            try await self.withRunner(formatter: self.formatter) { runner in
+                last = runner
+                try await self.runScript(with: runner, after: &input)
             }
-            guard await !runner.databaseExists() else { return }
-            // Scripts use statements such as SELECT 1 to wait for a cluster, so they must succeed without a database.
-            let absence = await runner.absence
-            guard await runner.hasStatements else {
-                throw ScriptFailure(
-                    "\(absence), and the input has no statements; pass the name first, and then the SQL")
-            }
-            StandardStreams.report("Warning: \(Terminal.safe(absence))")
         }
+    }
+
+    /// - Parameter input: The bytes of standard input that were read before any statement had an effect.
+    private func runScript(with runner: ScriptRunner, after input: inout [UInt8]) async throws {
+        if let sql = self.sql {
+            try await Self.run(argument: sql, with: runner)
+        } else {
+            if !input.isEmpty { try await runner.run(input) }
+            while case let bytes = try await StandardStreams.input(), !bytes.isEmpty {
+                if await runner.isUntouched { input += bytes } else { input = [] }
+                try await runner.run(bytes)
+            }
+            try await runner.run([], isLast: true)
+        }
+        guard await !runner.databaseExists() else { return }
+        // Scripts use statements such as SELECT 1 to wait for a cluster, so they must succeed without a database.
+        let absence = await runner.absence
+        guard await runner.hasStatements else {
+            throw ScriptFailure("\(absence), and the input has no statements; pass the name first, and then the SQL")
+        }
+        StandardStreams.report("Warning: \(Terminal.safe(absence))")
     }
 
     /// Opens a session with the leader for the duration of `body`.

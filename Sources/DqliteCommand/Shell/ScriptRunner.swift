@@ -21,6 +21,8 @@ actor ScriptRunner {
     private var last: ScriptStatement?
     /// Whether the input has contained a statement.
     private(set) var hasStatements = false
+    /// Whether no statement has succeeded or returned rows yet, so that a new session can begin the input again.
+    private(set) var isUntouched = true
     /// Whether the input has begun a transaction and not ended it, even if its statements failed or were skipped.
     private(set) var expectsTransaction = false
 
@@ -174,8 +176,12 @@ actor ScriptRunner {
     private func send(_ statement: ScriptStatement) async throws(ScriptFailure) {
         var printer: ResultPrinter?
         do {
-            if statement.text.utf8.first == UInt8(ascii: ".") { return try await self.runCommand(statement) }
+            if statement.text.utf8.first == UInt8(ascii: ".") {
+                self.isUntouched = false
+                return try await self.runCommand(statement)
+            }
             let rows = try await self.connection.query(DqliteQuery(unsafeSQL: statement.text), options: Self.options)
+            self.isUntouched = false
             if rows.columns.count > 0 {
                 printer = ResultPrinter(columns: rows.columns.names, formatter: self.formatter)
             }

@@ -217,6 +217,29 @@ import Testing
         }
     }
 
+    @Test func commandsThatFindDamageWaitForTheRepair() async throws {
+        try await RepairCluster.with { cluster in
+            let members = ["--members", cluster.addresses.joined(separator: ",")]
+            let backup = cluster.directory(1) + ".backup"
+            let commands = [
+                ["sql", "test", "SELECT count(*) FROM t WHERE v LIKE '% owes 100 %'"],
+                ["sql", "test", "UPDATE t SET v = v || '!'"], ["backup", "test", backup],
+            ]
+            for (round, command) in commands.enumerated() {
+                // After a restart, the node has none of the pages in memory.
+                try await cluster.stop(1)
+                try await cluster.nodes.start(1)
+                try await cluster.waitUntilHealthy()
+                try await cluster.makeLeader(1)
+                try cluster.flip("test", on: 1)
+                let result = try await Tool.run(command + members)
+                #expect(result.status == 0 && (round > 0 || result.output.contains("2000")), "\(result.output)")
+                try await cluster.wait { cluster.logged("Repaired a database").count > round }
+            }
+            #expect(try PlainSQLite.rows(in: backup, "SELECT count(*) FROM t WHERE v LIKE '%.!'") == ["2000"])
+        }
+    }
+
     @Test func onlyMembersCanFetchADatabase() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.waitForFiles()
