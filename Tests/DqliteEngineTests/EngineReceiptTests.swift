@@ -16,7 +16,7 @@ import Testing
         let hasRows: Bool
 
         init(_ sql: String, hasRows: Bool = false, on engine: TestEngine) throws {
-            self.id = WriteID(session: try #require(try engine.session().session.beginWriteSession()), sequence: 7)
+            self.id = WriteID(session: try #require(engine.engine.beginWriteSession()), sequence: 7)
             self.floor = LogIndex(UInt64(engine.log.now.committed))
             self.sql = sql
             self.hasRows = hasRows

@@ -45,15 +45,17 @@ struct UnsettledWrites {
     mutating func discard() { (self.cut, self.uncut, self.uncutSize) = ([], Receipts(), 0) }
 }
 
-/// Records exactly-once writes, and finds their outcomes (rule 35).
-extension Database {
-    /// Returns the number of a new session, or `nil` if this node is not the leader, or needs a new term first.
-    func beginWriteSession() -> UInt64? {
+extension Engine {
+    /// Returns the number of a new exactly-once session, or `nil` if this node is not the leader, or needs a new term.
+    package func beginWriteSession() -> UInt64? {
         let (number, term) = self.parts.writeSessions.withLock { ($0.begin(), $0.term) }
         if number == nil, let term { self.parts.configuration.endTerm(term) }
         return number
     }
+}
 
+/// Records exactly-once writes, and finds their outcomes (rule 35).
+extension Database {
     /// Returns `true` if a write may run in the lane. Always call ``endWrite(_:generation:)`` before the slice ends.
     func beginWrite(_ write: WriteID) -> Bool {
         // `resolve` does these two steps in the opposite order, so at least one of both notices the other.

@@ -108,9 +108,6 @@ public final class EngineSession: Sendable {
         self.clock.perform { sink.failure(EngineError(reason)) }
     }
 
-    /// Returns the number of a new exactly-once session for this database, or `nil` if the node is not the leader.
-    package func beginWriteSession() -> UInt64? { self.database.beginWriteSession() }
-
     /// Whether the session holds the write lock or waits for it.
     package var wantsWriteLock: Bool { self.database.state.withLock { $0.queue.contains(self.number) } }
 

@@ -11,6 +11,7 @@ protocol Storage: Sendable {
     func copy(database: String, completion: @escaping @Sendable (Result<any DumpSource, EngineError>) -> Void)
     func delete(database: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
     func databaseNames() throws(EngineError) -> [String]
+    func beginWriteSession() -> UInt64?
 }
 
 /// A session of the engine. See ``EngineSession``.
@@ -28,7 +29,6 @@ package protocol StorageSession: AnyObject, Sendable {
     /// See ``EngineSession/damage``.
     var damage: EngineError? { get }
     var wantsWriteLock: Bool { get }
-    func beginWriteSession() -> UInt64?
     func claim() -> Bool
     func endClaim()
     func resume()
@@ -97,6 +97,8 @@ struct EngineStorage: Storage {
         guard let engine = self.slot.engine else { throw .isReceiving }
         return try engine.databaseNames()
     }
+
+    func beginWriteSession() -> UInt64? { self.slot.engine?.beginWriteSession() }
 }
 
 /// The body of a request for the engine.

@@ -33,6 +33,17 @@ package struct Caller: Sendable {
         return ClientSession(storage, database: database, caller: self, isStateless: isStateless)
     }
 
+    /// Returns the response to the OpenRequest in the protobuf encoding.
+    func opened() -> DatabaseResponse {
+        var response = DatabaseResponse(features: [.sharedConnections, .localReads, .resolve, .awaitChange])
+        let configuration = self.node.cluster.view.configuration
+        guard configuration.version >= .receipts, let number = self.node.storage.beginWriteSession() else {
+            return response
+        }
+        (response.exactlyOnceSession, response.clusterNumber) = (number, configuration.cluster?.number ?? 0)
+        return response
+    }
+
     /// Returns the response to a request that needs no session.
     func response(to request: Request.AnyBody) -> LocalResponse {
         do { try self.authorize(request) } catch { return .now(error.response) }

@@ -40,15 +40,6 @@ package final class ClientSession: Sendable {
     package var isOver: Bool { self.storage.isOver }
     var wantsWriteLock: Bool { self.storage.wantsWriteLock }
 
-    /// Returns the response to the OpenRequest in the protobuf encoding.
-    func opened() -> DatabaseResponse {
-        var response = DatabaseResponse(features: [.sharedConnections, .localReads, .resolve, .awaitChange])
-        let configuration = self.caller.node.cluster.view.configuration
-        guard configuration.version >= .receipts, let number = self.storage.beginWriteSession() else { return response }
-        (response.exactlyOnceSession, response.clusterNumber) = (number, configuration.cluster?.number ?? 0)
-        return response
-    }
-
     /// Runs a request, which reports to `sink`, possibly before this method returns.
     ///
     /// - Parameter immediately: Tries to run a short read on the calling thread instead.

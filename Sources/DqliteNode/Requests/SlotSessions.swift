@@ -46,11 +46,15 @@ package struct SlotSessions<Sink: SessionSink>: Sendable {
         let isStateless = envelope.sessionID == 0
         let slot = isStateless ? Slot.stateless(0) : .session(envelope.sessionID)
         guard isStateless ? self.database == nil : self.sinks[slot] == nil else { throw .databaseIsOpen }
-        let session = try self.openSession(name, envelope)
-        let response = session.opened()
+        do throws(EngineError) {
+            let session = try self.openSession(name, envelope)
+            if self.sinks[slot] == nil { self.sinks[slot] = make(session, slot) } else { session.close() }
+        } catch {
+            // Only its statements fail if a database is lost. The client may use others, or delete this one (rule 45).
+            guard isStateless, error.code == FailureCode.corrupt else { throw error }
+        }
         if isStateless { self.database = name }
-        if self.sinks[slot] == nil { self.sinks[slot] = make(session, slot) } else { session.close() }
-        return response
+        return self.caller.opened()
     }
 
     private func openSession(_ name: String?, _ envelope: RequestEnvelope) throws(EngineError) -> ClientSession {

@@ -31,6 +31,8 @@ final class FakeStorage: Storage {
         completion(self.dump.withLock { $0 }.map { $0 })
     }
 
+    func beginWriteSession() -> UInt64? { nil }
+
     func databaseNames() -> [String] { [] }
 
     func delete(database: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
@@ -95,8 +97,6 @@ final class FakeSession: StorageSession {
     var isClosed: Bool { self.state.withLock { $0.isClosed } }
     var sink: any ResponseSink { self.runs.last!.sink }
     var wantsWriteLock: Bool { self.state.withLock { $0.wantsWriteLock } }
-
-    func beginWriteSession() -> UInt64? { nil }
 
     func run(
         _ kind: RequestKind, revision: UInt8, request: any RequestBytes, context: RequestContext, sink: any ResponseSink

@@ -211,6 +211,9 @@ import Testing
             try await cluster.wait { cluster.logged("Cannot repair").count >= 3 }
             #expect(
                 cluster.logged("Cannot repair").count { $0.contains("3/damaged/databases/test may be intact") } == 1)
+            // The client has to connect again, although its own database is lost.
+            await #expect(throws: DqliteError.self) { try await cluster.client.execute("DELETE FROM t") }
+            try await cluster.client.database(named: "other").execute("DELETE FROM t")
             try await cluster.client.deleteDatabase(named: "test")
             try await cluster.wait { !cluster.logged("This node is repaired").isEmpty }
             #expect(try Data(contentsOf: URL(filePath: cluster.directory(3) + "/differing-1/databases/test")) == good)

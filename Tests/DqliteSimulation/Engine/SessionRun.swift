@@ -75,7 +75,7 @@ extension EngineDatabase {
             let run = SessionRun(request, script, on: session, isCurrent: isCurrent)
             self.runs[run.id] = run
             // Leave some writes without a receipt, like those of go-dqlite.
-            if !request.transaction.isReadOnly, run.id % 5 != 0, let number = session.beginWriteSession() {
+            if !request.transaction.isReadOnly, run.id % 5 != 0, let number = engine.beginWriteSession() {
                 let id = WriteID(session: number, sequence: run.id + 1)
                 self.cluster.writes[run.id] = SentWrite(id: id, floor: self.applied, script: script)
             }
