@@ -266,7 +266,7 @@ extension Plan {
         if self.storage.damageInterval != nil, random.once(in: 3) { self.damageMajority() }
         self.memoryPages = random.pick([nil, nil, 128])
         self.sessionsPerTerm = random.pick([nil, nil, nil, 100])
-        if self.tenants > 0, random.once(in: 5) {
+        if self.voters >= 2, random.once(in: 5) {
             self.speedUp()
             for fault in Fault.allCases where ![.crashes, .tenants].contains(fault) && !random.once(in: 8) {
                 self.remove(fault)
@@ -274,9 +274,12 @@ extension Plan {
         }
     }
 
-    /// Makes the machines fast and the tenants busy, so that their databases change many times between two faults.
+    /// Makes the machines fast and the tenants busy, so that their databases change many times between two faults,
+    /// and the log soon moves on without a member that is down.
     mutating func speedUp() {
-        (self.duration, self.clients) = (.seconds(15), 1)
+        (self.duration, self.clients, self.tenants) = (.seconds(15), 1, Tenant.names.count)
+        (self.memberTimeout, self.log.segmentSize, self.checkpointPages) = (.milliseconds(100), 8 << 10, 8)
+        self.crashes.downtime = .milliseconds(100)...(.seconds(1))
         self.tenantPause = .milliseconds(1)...(.milliseconds(40))
         self.network.delay = .microseconds(200)...(.milliseconds(2))
         self.storage.step = .microseconds(50)...(.microseconds(500))
