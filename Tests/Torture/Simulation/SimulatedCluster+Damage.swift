@@ -25,7 +25,20 @@ extension SimulatedCluster {
             let path = self.machines[number]!.disk.path + "/data"
             if DamageAlarms.isReplacingData(in: path) { return "node \(number) has not finished its repair" }
         }
+        self.mayNeedOperator = false
         return nil
+    }
+
+    /// The last good copy is outdated if it lacks writes that the full logs have removed. Before version 4, it is also
+    /// of no use if its node needs a snapshot from a damaged one.
+    func noteLimitOfRepairs(in line: Substring, of number: Int) {
+        if line.contains("removing the entries that a damaged database lacks") {
+            for number in Self.numbers { self.machines[number]!.mayRaiseAlarm = true }
+            (self.mayNeedOperator, self.guardedDatabases) = (true, [])
+        }
+        if self.machines[number]!.mayReplaceData, line.contains("Cannot send a snapshot"), line.contains("is damaged") {
+            self.mayNeedOperator = true
+        }
     }
 
     var repairsSingleDatabases: Bool {

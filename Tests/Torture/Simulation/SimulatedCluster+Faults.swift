@@ -125,7 +125,8 @@ extension SimulatedCluster {
     func withLastingFault(
         on number: Int, turningOff: Bool, _ random: inout SeededRandom, _ body: () async throws -> Void
     ) async throws {
-        let choice = turningOff ? 0 : random.below(8)
+        // Only with large segments can a node store entries that it cannot apply.
+        let choice = turningOff ? 0 : random.below(self.plan.hasLargeSegments ? 20 : 8)
         let fault = ["is off", "is paused", "is mute", "is deaf", "has a disk that hangs"].dropFirst(choice).first
         self.trace("node \(number) \(fault ?? "has a full disk") from now on")
         self.count(.lastingFault)
@@ -146,6 +147,11 @@ extension SimulatedCluster {
         }
         self.restoreNetwork()
         self.restoreDisks()
+    }
+
+    func offerLeadership(to number: Int) async {
+        self.trace("the leadership is offered to node \(number)")
+        _ = try? await self.administration.transferLeadership(to: UInt64(number))
     }
 
     func restartLeader(unless number: Int) async {

@@ -53,6 +53,8 @@ actor SimulatedCluster {
     var guardedDatabases: [String] = []
     /// Whether processes start with the newest version.
     var isUpgraded = false
+    /// Whether the current damage has reached a limit of repairs that `docs/damage.md` names.
+    var mayNeedOperator = false
 
     init(seed: UInt64, duration: Duration?, directory: String) throws {
         (self.seed, self.directory) = (seed, directory)
@@ -223,6 +225,7 @@ actor SimulatedCluster {
         let text = String(decoding: all[machine.bytesReadFromLog..<end], as: UTF8.self)
         for line in text.split(separator: "\n") {
             self.trace("node \(number): \(line.split(separator: " ", maxSplits: 1).last ?? "")")
+            self.noteLimitOfRepairs(in: line, of: number)
             for situation in Situation.allCases where situation.message.map({ strstr(String(line), $0) }) ?? nil != nil
             {
                 self.count(situation)

@@ -20,6 +20,8 @@ extension SimulatedRun {
             let size = 7 << 20
             _ = try? await client.database(named: "large.db").execute(Self.filling(size))
             await pause(.seconds(3))
+            // The log of a full disk soon falls behind, and the node can then no longer become the leader.
+            if transfers { await self.cluster.offerLeadership(to: nodes[0]) }
             if damages {
                 await self.cluster.damage(
                     nodes[1], Damage(way: .changed, file: .database, seed: seed), ReadClient.database)
@@ -27,12 +29,7 @@ extension SimulatedRun {
             }
             await pause(.seconds(5))
             try await self.requireObservers(on: Array(nodes.dropFirst()), client)
-            if transfers {
-                self.cluster.trace("the leadership is offered to node \(nodes[0])")
-                _ = try? await self.cluster.administration.transferLeadership(to: UInt64(nodes[0]))
-            } else {
-                await self.cluster.restartLeader(unless: nodes[0])
-            }
+            await self.cluster.restartLeader(unless: nodes[0])
             await self.requireWrite(client, "one faulty node stops the others")
         }
     }

@@ -110,8 +110,14 @@ struct SimulatedRun: Sendable {
     }
 
     private func requireRecovery() async {
+        let end = self.run.clock.now + .seconds(30)
         await self.require("the cluster has not recovered") {
-            if let flaw = try await self.cluster.flaw() { throw TortureNode.Failure(description: flaw) }
+            guard let flaw = try await self.cluster.flaw() else { return }
+            if await self.cluster.mayNeedOperator, self.run.clock.now > end {
+                self.cluster.trace("the run ends, because the damage needs an operator: \(flaw)")
+                await self.finish()
+            }
+            throw TortureNode.Failure(description: flaw)
         }
     }
 

@@ -25,6 +25,7 @@ struct SimulationPlan: Sendable {
     let logSize: Int
     let delay: Duration
     let syncTime: Duration
+    let hasLargeSegments: Bool
     /// The lines of the nodes' settings files.
     let settings: [String]
 
@@ -43,6 +44,7 @@ struct SimulationPlan: Sendable {
         self.syncTime = .microseconds(random.pick([200, 3000, 30_000]))
         // With large segments, a full disk stops the databases before the log.
         let (segmentSize, memory) = random.pick([(1, 4), (1, 16), (1, 256), (16, 2), (16, 4)])
+        self.hasLargeSegments = segmentSize > 1
         self.settings = [
             "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=\(segmentSize)MiB",
             "MEMORY_LIMIT=\(memory)MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
