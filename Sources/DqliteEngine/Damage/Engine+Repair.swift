@@ -83,6 +83,8 @@ extension Engine {
         guard let damage = self.parts.damaged[key], damage.deletion == nil,
             let skipped = damage.skipped, skipped.lowerBound <= index
         else { return false }
+        // A copy needs only the entries of this database, so a member that was down since then still has a good one.
+        let index = min(index, skipped.upperBound)
         try self.changeFiles { try save(.lost(at: index)) }
         self.state.withLock { $0.checkpoints[key] = .lost(at: index) }
         self.parts.damaged.change(key) { damage in

@@ -14,6 +14,8 @@ import Testing
 /// A node replaces only its damaged databases, with the copy of any member (rule 45).
 @Suite(.serialized, .timeLimit(.minutes(4))) struct DatabaseRepairTests {
     private static let sum = "SELECT sum(length(v)) FROM t"
+    /// With fewer rows, a leader still has the entries in memory when its small log has removed them.
+    private static let rowsBeyondCache = 40
 
     @Test func eachNodeHasAnotherDamagedDatabase() async throws {
         try await RepairCluster.with { cluster in
@@ -156,7 +158,7 @@ import Testing
                     $0.smallLogSize = 3 << 20
                 }
             }
-            try await Self.fillLog(of: cluster, rows: 16)
+            try await Self.fillLog(of: cluster, rows: Self.rowsBeyondCache)
             try await cluster.run("DELETE FROM t WHERE id = 1", on: "other")
             if isRecent { try await cluster.run("UPDATE t SET v = randomblob(3000)", on: "test") }
             try await cluster.run("DELETE FROM t WHERE id = 2", on: "other")
@@ -240,6 +242,35 @@ import Testing
                 try await cluster.wait { cluster.logged("Repaired a database").count > round }
             }
             #expect(try PlainSQLite.rows(in: backup, "SELECT count(*) FROM t WHERE v LIKE '%.!'") == ["2000"])
+        }
+    }
+
+    @Test func memberThatWasDownStillHealsAfterTheLogHasMovedOn() async throws {
+        try await RepairCluster.with { cluster in
+            for id: UInt64 in 1...2 {
+                try await cluster.stop(id)
+                try await cluster.nodes.start(id) {
+                    ($0.storage.checkpointIdleLimit, $0.storage.checkpointPages) = (.seconds(600), 100)
+                    $0.smallLogSize = 3 << 20
+                }
+            }
+            // Only the file of node 3 gets this write.
+            try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1501")
+            try await cluster.stop(3)
+            try await Self.fillLog(of: cluster, rows: Self.rowsBeyondCache)
+            for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
+            try await cluster.verify()
+            try await cluster.wait { cluster.logged("Log size limit reached; removing the entries").count == 2 }
+            for id: UInt64 in 1...2 {
+                let log = try #require(cluster.nodes.node(id)?.member.withLock { $0 }).log
+                let end = log.status.lastIndex
+                while log.firstIndex <= end { try await cluster.run("UPDATE t SET v = randomblob(65000)", on: "large") }
+            }
+            try await cluster.nodes.start(3)
+            try await cluster.wait { !(cluster.logged("Repaired") + cluster.logged("Installed a snapshot")).isEmpty }
+            try #require(!cluster.logged("Repaired a database").isEmpty)
+            try await cluster.waitUntilHealthy()
+            #expect(try await cluster.run("SELECT id FROM t WHERE v = 'paid'", on: "test") == 1501)
         }
     }
 
