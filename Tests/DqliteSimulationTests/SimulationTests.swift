@@ -14,6 +14,8 @@ import Testing
         var plan = Trial.plan(seed: seed, defect: nil, usesEngine: usesEngine, reduction: Reduction(duration: duration))
         // Most transfers fail while there are other faults, and these runs are short.
         plan.transferInterval = .seconds(1)
+        // Few plans have frequent pauses.
+        if seed.isMultiple(of: 2) { plan.crashes.pauseInterval = .seconds(2) }
         var trial = Trial(seed: seed, plan: plan)
         return trial.run()
     }
