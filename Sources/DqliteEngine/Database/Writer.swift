@@ -42,7 +42,6 @@ final class Writer: @unchecked Sendable {
             guard (try? connection.execute("PRAGMA query_only = OFF")) != nil else { return false }
         }
         if connection.hasChanges, let change = self.change { connection.resetChanges(explaining: change) }
-        connection.authorizer.findings = Authorizer.Findings()
         _ = (connection.takeLimitHit(), connection.takeWait(), connection.takeMemoryLimitHit())
         (self.hasOwnState, self.snapshotIsCommitted) = (false, false)
         return !connection.hasChanges

@@ -101,19 +101,10 @@ final class Authorizer {
                 guard let context else { return SQLITE_DENY }
                 let authorizer = Unmanaged<Authorizer>.fromOpaque(context).takeUnretainedValue()
                 if action == SQLITE_FUNCTION, trigger == nil { authorizer.noteOwnCall(of: second) }
-                defer { authorizer.noteState() }
                 if authorizer.allows(action, first, second, database) { return SQLITE_OK }
                 defer { authorizer.skipsAction = false }
                 return authorizer.skipsAction ? SQLITE_IGNORE : SQLITE_DENY
             }, Unmanaged.passUnretained(self).toOpaque())
-    }
-
-    private func noteState() {
-        if self.isOff { return }
-        if self.findings.changesTemporary { self.hasAllowedState = true }
-        guard self.findings.pragmaIsSetting else { return }
-        let isQueryOnly = self.findings.pragma?.lowercased() == "query_only"
-        if isQueryOnly { self.hasAllowedQueryOnly = true } else { self.hasAllowedState = true }
     }
 
     private func noteOwnCall(of function: UnsafePointer<CChar>?) {
@@ -209,7 +200,7 @@ final class Authorizer {
         case SQLITE_CREATE_TEMP_INDEX, SQLITE_CREATE_TEMP_TABLE, SQLITE_CREATE_TEMP_TRIGGER, SQLITE_CREATE_TEMP_VIEW,
             SQLITE_DROP_TEMP_INDEX, SQLITE_DROP_TEMP_TABLE, SQLITE_DROP_TEMP_TRIGGER, SQLITE_DROP_TEMP_VIEW:
             if self.isStateless { return self.reject(Self.noTemporaryObjects) }
-            self.findings.changesTemporary = true
+            (self.findings.changesTemporary, self.hasAllowedState) = (true, true)
             return true
         case SQLITE_PRAGMA:
             // Full-text tables use this PRAGMA when they are read, so allow it on every connection. If a client uses
@@ -245,7 +236,7 @@ final class Authorizer {
 
     private func allowsChange(of database: UnsafePointer<CChar>?) -> Bool {
         if let database, sqlite3_stricmp(database, "temp") == 0 {
-            self.findings.changesTemporary = true
+            (self.findings.changesTemporary, self.hasAllowedState) = (true, true)
             return true
         }
         self.findings.changesDatabase = true
@@ -336,7 +327,7 @@ final class Authorizer {
             if self.isStateless { return self.rejectSetting(name) }
             if self.view == .committed { return self.isForOverlay() }
             self.findings.restoresDump = isBeginning
-            self.findings.pragmaIsSetting = true
+            (self.findings.pragmaIsSetting, self.hasAllowedState) = (true, true)
             return self.replacePragma(with: nil)
         case .setting:
             // A session with its own settings cannot use the shared read connections, so skip a PRAGMA that only sets
@@ -351,6 +342,11 @@ final class Authorizer {
             // Do not compile this on a shared connection, because some PRAGMAs take effect while they are compiled.
             if self.view == .committed { return self.isForOverlay() }
             self.findings.pragmaIsSetting = true
+            if name.lowercased() == "query_only" {
+                self.hasAllowedQueryOnly = true
+            } else {
+                self.hasAllowedState = true
+            }
             return true
         case .rejected(let reason):
             return self.reject(reason)
