@@ -258,8 +258,11 @@ import Testing
             try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1501")
             try await cluster.stop(3)
             try await Self.fillLog(of: cluster, rows: Self.rowsBeyondCache)
+            // A request for its copy makes a node checkpoint, after which its damaged file would lack no entries.
+            cluster.nodes.disconnect(2)
             for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
             try await cluster.verify()
+            cluster.nodes.reconnect(2)
             try await cluster.wait { cluster.logged("Log size limit reached; removing the entries").count == 2 }
             for id: UInt64 in 1...2 {
                 let log = try #require(cluster.nodes.node(id)?.member.withLock { $0 }).log
