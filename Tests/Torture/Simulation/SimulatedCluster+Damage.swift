@@ -31,12 +31,14 @@ extension SimulatedCluster {
 
     /// The last good copy is outdated if it lacks writes that the full logs have removed. Before version 4, it is also
     /// of no use if its node needs a snapshot from a damaged one.
-    func noteLimitOfRepairs(in line: Substring, of number: Int) {
+    func noteLimitOfRepairs(in line: Substring) {
         if line.contains("removing the entries that a damaged database lacks") {
-            for number in Self.numbers { self.machines[number]!.mayRaiseAlarm = true }
-            (self.mayNeedOperator, self.guardedDatabases) = (true, [])
+            let name = line.split(separator: "dqlite.database=").last!.prefix { $0 != " " }
+            self.abandonedDatabases.insert(String(name))
+            self.guardedDatabases.removeAll { $0 == name }
+            self.mayNeedOperator = true
         }
-        if self.machines[number]!.mayReplaceData, line.contains("Cannot send a snapshot"), line.contains("is damaged") {
+        if self.wasDamagedBeforeVersion4, line.contains("Cannot send a snapshot"), line.contains("is damaged") {
             self.mayNeedOperator = true
         }
     }
@@ -47,11 +49,12 @@ extension SimulatedCluster {
 
     func riskData(_ random: inout SeededRandom, until end: Duration) async throws {
         guard try await self.flaw() == nil, let status = try? await self.administration.status() else { return }
+        self.wasDamagedBeforeVersion4 = status.version ?? 0 < 4
         for number in Self.numbers {
             self.machines[number]!.mayRaiseAlarm = false
-            self.machines[number]!.mayReplaceData = status.version ?? 0 < 4
+            self.machines[number]!.mayReplaceData = self.wasDamagedBeforeVersion4
         }
-        self.guardedDatabases = []
+        (self.guardedDatabases, self.abandonedDatabases) = ([], [])
         let voters = status.members.filter { $0.role == .voter }.map { Int($0.id) }.shuffled(using: &random)
         switch random.below(9) {
         case 0..<3: try await self.changeMembers(random.pick(Array(SimulationPlan.guests)), voters: voters)

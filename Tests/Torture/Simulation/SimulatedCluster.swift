@@ -51,6 +51,9 @@ actor SimulatedCluster {
     var spoiledFiles: Set<UInt64> = []
     /// The databases of which the last damage has left a good file.
     var guardedDatabases: [String] = []
+    /// The databases whose entries a full log has removed. Snapshots pass on their damage.
+    var abandonedDatabases: Set<String> = []
+    var wasDamagedBeforeVersion4 = true
     /// Whether processes start with the newest version.
     var isUpgraded = false
     /// Whether the current damage has reached a limit of repairs that `docs/damage.md` names.
@@ -225,7 +228,7 @@ actor SimulatedCluster {
         let text = String(decoding: all[machine.bytesReadFromLog..<end], as: UTF8.self)
         for line in text.split(separator: "\n") {
             self.trace("node \(number): \(line.split(separator: " ", maxSplits: 1).last ?? "")")
-            self.noteLimitOfRepairs(in: line, of: number)
+            self.noteLimitOfRepairs(in: line)
             for situation in Situation.allCases where situation.message.map({ strstr(String(line), $0) }) ?? nil != nil
             {
                 self.count(situation)
@@ -233,7 +236,9 @@ actor SimulatedCluster {
                 self.report(.lost, "node \(number) has given up all its data because of a database")
             }
         }
-        guard !machine.mayRaiseAlarm, let alarm = DamageAlarms.lines(in: text).first else { return }
+        let alarm = DamageAlarms.lines(in: text).first { line in !self.abandonedDatabases.contains { line.contains($0) }
+        }
+        guard !machine.mayRaiseAlarm, let alarm else { return }
         self.report(.alarm, "node \(number) was not damaged, but: \(alarm)")
     }
 }

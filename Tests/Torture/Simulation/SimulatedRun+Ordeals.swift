@@ -68,20 +68,23 @@ extension SimulatedRun {
                 """)
     }
 
-    /// Several tenants write more than the disks can hold, all at once. Deleting them must help (rule 21).
+    /// Several tenants write more than the disks can hold, all at once. The cluster must accept only what it can
+    /// checkpoint, and deleting the tenants must help (rule 21).
     func surviveFullDisks(_ client: DqliteClient, _ random: inout SeededRandom) async throws {
         let space = random.pick([8, 16, 24]) << 20
         self.cluster.trace("all disks have \(space) bytes free from now on")
         for number in await self.cluster.wanted { await self.cluster.fillDisk(of: number, leaving: space) }
-        let names = (1...4).map { "greedy-\($0).db" }
-        await withDiscardingTaskGroup { group in
+        let names = (1...random.pick([3, 4, 6])).map { "greedy-\($0).db" }
+        let size = space / 100 * random.pick([22, 28, 38]) / 50_000 * 50_000
+        let accepted = await withTaskGroup(of: String?.self) { group in
             for name in names {
-                group.addTask { [size = space / random.pick([3, 4, 6])] in
-                    _ = try? await client.database(named: name).execute(Self.filling(size))
+                group.addTask {
+                    (try? await client.database(named: name).execute(Self.filling(size))).map { _ in name }
                 }
             }
+            return await group.reduce(into: []) { names, name in names += name.map { [$0] } ?? [] }
         }
-        await pause(.seconds(random.pick([1, 40])))
+        if random.once(in: 4) { await pause(.seconds(1)) } else { await self.requireFiles(accepted, ofSize: size) }
         await self.require("a database on full disks cannot be deleted", within: .seconds(120)) {
             for name in try await client.databaseNames() where names.contains(name) {
                 try await client.deleteDatabase(named: name)
@@ -90,6 +93,20 @@ extension SimulatedRun {
         await self.requireWrite(client, "the disks stay full after the deletions")
         await self.cluster.count(.fullDisksOfAll)
         await self.cluster.restoreDisks()
+    }
+
+    /// Waits until two nodes have the whole file of each database. Without these files, the logs could never shrink.
+    private func requireFiles(_ names: [String], ofSize size: Int) async {
+        await self.require("an acknowledged transaction has no space", within: .seconds(90)) {
+            for name in names {
+                let sizes = await self.cluster.machines.sorted { $0.key < $1.key }.map { _, machine in
+                    let path = "\(machine.disk.path)/data/databases/\(name)"
+                    return (try? FileManager.default.attributesOfItem(atPath: path)[.size] as? Int) ?? 0
+                }
+                if sizes.count(where: { $0 >= size }) >= 2 { continue }
+                throw TortureNode.Failure(description: "the files of \(name) have \(sizes) of \(size) bytes")
+            }
+        }
     }
 
     /// While one node is being repaired, the others lose their disks. Its old files are all that is left (rule 45).

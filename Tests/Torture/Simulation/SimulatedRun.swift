@@ -83,7 +83,7 @@ struct SimulatedRun: Sendable {
         await self.checkBackups()
         var random = SeededRandom(seed: self.seed &* 37)
         guard self.cluster.plan.hasOrdeals else { return }
-        if random.once(in: 4) {
+        if random.once(in: 3) {
             try await self.surviveFullDisks(client, &random)
             await self.requireRecovery()
         }
