@@ -87,7 +87,7 @@ final class LocalTransport: LinkTransport {
         let admission = self.state.withLock { state -> Result<RequestScheduler.Admission, DqliteError> in
             if let reason = state.closeReason { return .failure(reason) }
             let limit = self.limits.maximumQueuedRequests
-            guard state.calls.count < limit + state.scheduler.sessionCount else {
+            guard state.calls.count < limit + state.scheduler.sessionCount || request.isCleanup else {
                 return .failure(.tooManyRequests(limit))
             }
             state.calls[request.id] = Call(request: request, reply: reply)

@@ -1,3 +1,4 @@
+import DqliteProtocol
 import DqliteTesting
 import Logging
 import NIOCore
@@ -51,6 +52,30 @@ struct CancellationTrialTests {
                 try await Self.wait { connections.load(ordering: .relaxed) <= 16 && engine.openSessions.count <= 64 }
             }
             try await Self.wait { connections.load(ordering: .relaxed) == 0 && engine.openSessions.isEmpty }
+        }
+    }
+
+    @Test(arguments: Transport.allCases)
+    func fullQueueAcceptsTheCloseOfAStatement(_ transport: Transport) async throws {
+        try await DqliteTestCluster.with(nodes: 1) { cluster in
+            try await self.client(of: try #require(cluster.node(1)), at: cluster.addresses, transport) { client in
+                try await client.withConnection { connection in
+                    let (requester, database) = (connection.requester, connection.databaseID)
+                    let statement = try await connection.prepare("SELECT 1")
+                    let sql = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n"
+                    let endless = try requester.send(
+                        ExecSQLRequest(databaseID: UInt64(database), sql: sql), options: .defaults)
+                    let filler = ExecSQLRequest(databaseID: UInt64(database), sql: "")
+                    for _ in 0..<1100 { requester.post(filler) }
+                    let refused = try requester.send(filler, options: .defaults)
+                    await #expect(throws: DqliteError.self) { try await refused.end() }
+                    let close = try requester.send(
+                        FinalizeRequest(databaseID: database, statementID: statement.statementID), options: .defaults)
+                    requester.link.cancel(endless.id)
+                    try await close.end()
+                    #expect(try await connection.prepare("SELECT 2").statementID == statement.statementID)
+                }
+            }
         }
     }
 

@@ -22,6 +22,8 @@ package struct OutgoingRequest: Sendable {
     package var sessionID: UInt64 = 0
     /// The ID of the session that the request closes, or zero.
     package var closedSession: UInt64 = 0
+    /// Whether the request closes a session or a statement. A full queue accepts it, because nobody repeats it.
+    package var isCleanup = false
     /// The SQL, or `nil` if it cannot contain several statements.
     var sql: String?
     /// Whether the request belongs to a transaction.

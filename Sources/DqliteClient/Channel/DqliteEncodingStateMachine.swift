@@ -49,7 +49,7 @@ struct DqliteEncodingStateMachine: ConnectionStateMachine {
             actions.append(.fail(request.id, closeReason))
         } else if self.current == nil {
             self.send(request, actions: &actions)
-        } else if self.waiting.count + 1 >= self.limits.maximumQueuedRequests {
+        } else if self.waiting.count + 1 >= self.limits.maximumQueuedRequests, !request.isCleanup {
             actions.append(.fail(request.id, .tooManyRequests(self.limits.maximumQueuedRequests)))
         } else {
             self.noteDeadline(request.deadline)

@@ -71,9 +71,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
     mutating func submit(_ request: OutgoingRequest, actions: inout [ConnectionAction]) {
         if let closeReason = self.closeReason {
             actions.append(.fail(request.id, closeReason))
-        } else if self.pending.count + self.held.count >= self.limits.maximumQueuedRequests, request.closedSession == 0
-        {
-            // A session can always be closed, because it may hold the write lock.
+        } else if self.pending.count + self.held.count >= self.limits.maximumQueuedRequests, !request.isCleanup {
             actions.append(.fail(request.id, .tooManyRequests(self.limits.maximumQueuedRequests)))
         } else {
             self.noteDeadline(request.deadline)

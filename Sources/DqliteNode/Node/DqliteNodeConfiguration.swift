@@ -189,7 +189,8 @@ public struct DqliteNodeConfiguration: Sendable {
         /// The maximum number of requests that wait on a connection in the dqlite encoding while another one is
         /// running. At the limit, the node stops reading from the connection.
         public var queuedRequests = 16
-        /// The maximum number of pending requests on a connection in the protobuf encoding.
+        /// The maximum number of pending requests on a connection in the protobuf encoding. As many further requests
+        /// may close statements, and one for each session may close it.
         public var requestsPerConnection = 1024
         /// The maximum size of the pending requests on a connection, in bytes. In the dqlite encoding, only waiting
         /// requests count, and the node stops reading from the connection at the limit.

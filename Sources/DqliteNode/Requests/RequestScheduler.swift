@@ -96,9 +96,7 @@ package struct RequestScheduler {
         if self.isDraining { return .reject(.isShuttingDown) }
         if let reason = envelope.unsupported { return .reject(.unsupported(reason)) }
         guard envelope.kind != nil else { return .reject(.unknownRequest) }
-        // Each session has room for the request that closes it, because it may hold the write lock.
-        let room = envelope.kind == .closeSession ? self.sessions.count : 0
-        guard self.jobs.count - room < self.limits.requestsPerConnection else {
+        guard self.hasRoom(for: envelope) else {
             return .reject(.busy("the connection has \(self.jobs.count) pending requests; wait for responses"))
         }
         let size = envelope.body.readableBytes
@@ -115,6 +113,18 @@ package struct RequestScheduler {
         case .reject, .violation: break
         }
         return admission
+    }
+
+    /// Requests that free something have their own room, because their clients do not repeat them.
+    private func hasRoom(for envelope: RequestEnvelope) -> Bool {
+        if self.jobs.count < self.limits.requestsPerConnection { return true }
+        let room =
+            switch envelope.kind {
+            case .closeSession: self.sessions.count
+            case .finalize: self.limits.requestsPerConnection
+            default: 0
+            }
+        return room > 0 && self.jobs.values.count { $0.envelope.kind == envelope.kind } < room
     }
 
     private mutating func admitStateless(_ job: Job) -> Admission {
