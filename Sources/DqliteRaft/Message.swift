@@ -92,6 +92,8 @@ public struct AppendEntries: Hashable, Sendable {
     public var round: UInt64
     /// The checksum of the entry at `previousIndex`, or zero if the leader has not computed it.
     public var previousChecksum: UInt64
+    /// The promise that the leader's lease needs, or zero for the follower's election timeout.
+    package var promise = Duration.zero
     /// An addition to dqlite's Raft.
     public var report = DataReport()
 

@@ -60,6 +60,10 @@ struct Progress: Sendable {
     /// How long the peer promises not to vote for another node, starting when it receives the newest acknowledged
     /// round.
     var promise = Duration.zero
+    /// The longest recent time from the start of a round to the acknowledgment of the next one, or `nil` if it is not
+    /// known yet. A shorter lease would have lapsed.
+    private(set) var leaseGap: Duration?
+    private var latestLeaseGap = Duration.zero
 
     init(id: NodeID, next: LogIndex, directory: DirectoryID?, earlierMatch: LogIndex = .zero) {
         self.id = id
@@ -71,6 +75,13 @@ struct Progress: Sendable {
     /// The time until which the peer does not vote for another node, or `nil` if it has not promised this yet. The
     /// margin of 10% allows for clock drift.
     var leaseEnd: MonotonicInstant? { self.acknowledgedRoundStart.map { $0 + self.promise * 9 / 10 } }
+
+    mutating func note(leaseGap gap: Duration) {
+        (self.leaseGap, self.latestLeaseGap) = (max(gap, self.leaseGap ?? .zero), gap)
+    }
+
+    /// Lets a single slow round count less with each heartbeat.
+    mutating func shrinkLeaseGap() { self.leaseGap = self.leaseGap.map { max($0 * 7 / 8, self.latestLeaseGap) } }
 
     /// Returns `true` if a response proves that the peer lacks entries that it has acknowledged.
     ///

@@ -13,15 +13,20 @@ extension Raft {
     ///
     /// This is the case if this node is the leader, if it has started or heard from a leader within the minimum
     /// election timeout, or if a promise that it may have made to a leader before it restarted is still valid. The
-    /// result can be `true` for up to one tick too long, because the exact time of a contact is not recorded.
+    /// result can be `true` for up to one tick too long, because the exact time of a contact is not recorded. A node
+    /// that suspects its leader only keeps its promises.
     var protectsLeader: Bool {
         if self.role == .leader || self.now < self.promisedUntil { return true }
+        #if PlantedDefects
+            if self.suspicion != nil, self.defects.contains(.suspicionEndsPromise) { return false }
+        #endif
+        if self.suspicion != nil { return self.promise.holds(at: self.now) }
         guard let contact = self.contactSince else { return true }
         return self.now - contact < self.settings.electionTimeout
     }
 
     /// Whether this node would serve no clients as the leader, or not for all databases.
-    private var cannotServe: Bool { self.isDamaged || self.capacity.cannotApply }
+    var cannotServe: Bool { self.isDamaged || self.capacity.cannotApply }
 
     mutating func electionTimedOut() {
         self.resetElectionTimer()
@@ -101,6 +106,7 @@ extension Raft {
         }
         let isUpToDate = self.log.isUpToDate(index: request.lastLogIndex, term: request.lastLogTerm)
         if request.preVote {
+            if isUpToDate { self.postponeCampaign() }
             // A pre-vote neither depends on the vote that this node has cast, nor changes its term.
             return self.sendWhenDurable(response(isUpToDate, term: request.term), to: sender)
         }
@@ -110,6 +116,7 @@ extension Raft {
         if granted {
             self.hardState.vote = sender
             self.electionElapsed = 0
+            self.suspicion?.campaign = nil
         }
         self.sendWhenDurable(response(granted, term: self.term), to: sender)
     }

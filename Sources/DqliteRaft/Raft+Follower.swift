@@ -7,7 +7,11 @@ extension Raft {
             return self.reject(request.previousIndex, hint: self.log.lastIndex, round: request.round, to: sender)
         }
         guard self.follow(sender, term: request.term), !self.storageHasFailed else { return }
-        self.acknowledgment.round = max(self.acknowledgment.round, request.round)
+        if request.round > self.acknowledgment.round {
+            let longest = self.settings.electionTimeout
+            self.promise.renew(for: request.promise > .zero ? min(request.promise, longest) : longest)
+            self.acknowledgment.round = request.round
+        }
         // Entries cannot be appended while a snapshot is being installed, and must not pile up in memory if the disk is
         // slow. The leader notices the missing entries when its next heartbeat does not match.
         if !request.entries.isEmpty,
@@ -100,7 +104,7 @@ extension Raft {
             if self.defects.contains(.acknowledgesBeforeDurable) {
                 let result = AppendEntriesResult(
                     term: self.term, lastLogIndex: self.acknowledgment.verified, round: request.round,
-                    promise: self.settings.electionTimeout, directory: self.directory)
+                    promise: self.promise.duration, directory: self.directory)
                 self.send(.appendEntriesResult(result), to: sender)
             }
         #endif
@@ -140,7 +144,7 @@ extension Raft {
     private mutating func reject(_ index: LogIndex, hint: LogIndex, round: UInt64, to sender: NodeID) {
         let result = AppendEntriesResult(
             term: self.term, rejected: index, lastLogIndex: hint, round: round,
-            promise: self.settings.electionTimeout, directory: self.directory)
+            promise: self.promise.duration, directory: self.directory)
         self.sendWhenDurable(.appendEntriesResult(result), to: sender)
     }
 

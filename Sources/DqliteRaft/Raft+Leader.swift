@@ -7,6 +7,7 @@ extension Raft {
         self.leader = self.id
         self.votes = []
         self.skippedElections = 0
+        self.suspicion = nil
         self.leadership = Leadership(firstOwnIndex: self.log.lastIndex.next, settings: self.settings)
         self.updatePeers()
         self.appendOwn(kind: .barrier, data: [UInt8](repeating: 0, count: 8))
@@ -43,7 +44,12 @@ extension Raft {
     mutating func tickLeader() {
         self.leadership?.announcesCommit = true
         self.leadership?.ticksToHeartbeat -= 1
-        if let ticks = self.leadership?.ticksToHeartbeat, ticks <= 0 { self.beginRound() }
+        if let ticks = self.leadership?.ticksToHeartbeat, ticks <= 0 {
+            for position in self.leadership?.peers.indices ?? 0..<0 {
+                self.leadership?.peers[position].shrinkLeaseGap()
+            }
+            self.beginRound()
+        }
         self.leadership?.ticksToQuorumCheck -= 1
         if let ticks = self.leadership?.ticksToQuorumCheck, ticks <= 0, !self.checkQuorum() { return }
         self.tickSnapshots()
@@ -112,6 +118,10 @@ extension Raft {
         guard let leadership = self.leadership, round <= leadership.round,
             round > leadership.peers[position].roundAcknowledged
         else { return }
+        if let previous = leadership.peers[position].acknowledgedRoundStart {
+            let gap = min(self.now - previous, self.settings.electionTimeout)
+            self.leadership?.peers[position].note(leaseGap: gap)
+        }
         self.leadership?.peers[position].roundAcknowledged = round
         self.leadership?.peers[position].promise = promise
         if let start = leadership.start(of: round) { self.leadership?.peers[position].acknowledgedRoundStart = start }

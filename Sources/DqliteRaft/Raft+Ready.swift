@@ -63,7 +63,7 @@ extension Raft {
         else { return }
         let result = AppendEntriesResult(
             term: self.term, lastLogIndex: index, round: self.acknowledgment.round,
-            promise: self.settings.electionTimeout, directory: self.directory)
+            promise: self.promise.duration, directory: self.directory)
         self.send(.appendEntriesResult(result), to: leader)
     }
 

@@ -110,9 +110,10 @@ extension Raft {
         } else if peer.previousChecksum?.index != previousIndex {
             peer.previousChecksum = (previousIndex, self.log.checksum(at: previousIndex))
         }
-        let request = AppendEntries(
+        var request = AppendEntries(
             term: self.term, previousIndex: previousIndex, previousTerm: previousTerm, leaderCommit: self.commitIndex,
             entries: entries, round: round, previousChecksum: peer.previousChecksum?.value ?? 0)
+        request.promise = self.promise(neededFrom: peer)
         self.send(.appendEntries(request), to: peer.id)
         peer.roundSent = round
         peer.commitSent = self.commitIndex

@@ -67,6 +67,9 @@ public struct Raft: Sendable {
     var contactSince: MonotonicInstant?
     /// The time until which this node keeps the promises that it made before it restarted.
     let promisedUntil: MonotonicInstant
+    var promise: Promise
+    /// Set from a failed attempt to connect to the leader until the next contact with one.
+    var suspicion: Suspicion?
     var electionElapsed = 0
     var electionTimeout = 0
     /// The votes of the current election.
@@ -134,6 +137,7 @@ public struct Raft: Sendable {
         self.now = now
         self.contactSince = now
         self.promisedUntil = now + start.promise
+        self.promise = Promise(settings.electionTimeout, now: now)
         self.writes = Writes(hardState: start.hardState)
         self.reportedSoftState = SoftState(role: .follower, term: start.hardState.term, leader: nil)
         self.resetElectionTimer()
@@ -186,7 +190,7 @@ public struct Raft: Sendable {
     public mutating func tick(now: MonotonicInstant) {
         self.checkInvariants()
         defer { self.checkInvariants() }
-        self.now = max(self.now, now)
+        self.advance(to: now)
         if self.contactSince == nil { self.contactSince = self.now }
         if self.role == .leader {
             self.tickLeader()
@@ -211,6 +215,7 @@ public struct Raft: Sendable {
     mutating func recordLeaderContact() {
         self.electionElapsed = 0
         self.contactSince = nil
+        self.suspicion = nil
         self.skippedElections = 0
     }
 
@@ -218,7 +223,12 @@ public struct Raft: Sendable {
     mutating func resetElectionTimer() {
         self.electionElapsed = 0
         let ticks = max(1, self.settings.electionTicks)
-        self.electionTimeout = ticks + Int(UInt64.random(in: 1...UInt64(ticks), using: &self.randomness))
+        self.electionTimeout = ticks + self.random(through: ticks)
+    }
+
+    /// Returns a random number from 1 to `limit`.
+    mutating func random(through limit: Int) -> Int {
+        Int(UInt64.random(in: 1...UInt64(limit), using: &self.randomness))
     }
 
     // MARK: Messages

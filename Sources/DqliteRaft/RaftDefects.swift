@@ -27,5 +27,7 @@
         package static let removesAnyVote = RaftDefects(rawValue: 256)
         /// Takes and keeps the leadership although the node cannot apply entries.
         package static let leadsWithoutApplying = RaftDefects(rawValue: 512)
+        /// Takes a refused connection for proof that the leader is gone.
+        package static let suspicionEndsPromise = RaftDefects(rawValue: 1024)
     }
 #endif

@@ -9,6 +9,8 @@ public struct RaftSettings: Hashable, Sendable {
     /// Whether a leader may serve reads while it holds a lease. Disable leases if the cluster has C nodes, which do not
     /// support heartbeat rounds, or if the speed of the nodes' clocks can differ by more than 10%.
     public var leases = true
+    /// Whether a leader asks only for the promises that its lease needs, so that its followers can replace it sooner.
+    package var shortensPromises = false
 
     /// The maximum number of rounds in which a member can catch up. After that, its promotion fails.
     public var catchUpRounds = 100

@@ -51,6 +51,22 @@ extension Cluster {
         self.network.partition(partition, around: self.leader?.index, random: &self.random)
         self.checks.count("network partitions")
         self.trace(nil, "network partition: \(partition)")
+        if self.random.once(in: 2) { self.reportRefusals() }
+    }
+
+    /// Tells the nodes soon which of the others they cannot reach (rule 57).
+    func reportRefusals() {
+        guard self.plan.reportsRefusals else { return }
+        for host in self.hosts {
+            guard let node = host.node else { continue }
+            for other in self.hosts where other !== host {
+                if other.node != nil, self.network.isOpen(from: host.index, to: other.index, at: self.now) { continue }
+                node.after(self.plan.network.delay.lowerBound...self.plan.network.delay.upperBound * 3) {
+                    if node.raft.leader == other.id { self.checks.count("suspected leaders") }
+                    node.driver.append(.unreachable(other.id))
+                }
+            }
+        }
     }
 
     /// Checks a new leader before it sends its first message.

@@ -282,6 +282,7 @@ final class Cluster: @unchecked Sendable {
         }
         changeDisks()
         self.restart(host, power: power)
+        if !power { self.reportRefusals() }
         self.watchWitnesses()
     }
 

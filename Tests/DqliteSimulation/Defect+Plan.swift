@@ -15,6 +15,7 @@ extension Defect {
         case .leaseJudgedAtTick: Self.pauses
         case .leaseAfterTimeoutNow: Self.leadershipTransfers
         case .votesAfterStart: Self.quickRestarts
+        case .suspicionEndsPromise: Self.resetConnections
         case .forgetsPromises: Self.changingTimeouts
         case .checkpointBeyondDurable: Self.slowDisks
         case .snapshotWithoutRecord: Self.slowSnapshots
@@ -106,6 +107,17 @@ extension Defect {
         // Keep traffic low. Otherwise, late messages from the old leader prevent an election.
         plan.thinkTime = .milliseconds(1)...(.milliseconds(60))
         plan.reads = 9
+        return plan
+    }
+
+    /// The connections of the leader to its followers are often reset, while clients still reach it.
+    private static var resetConnections: Plan {
+        var plan = Self.quick
+        (plan.raft.heartbeatTicks, plan.raft.shortensPromises, plan.reportsRefusals) = (2, true, true)
+        plan.network.delay = .microseconds(200)...(.milliseconds(2))
+        plan.network.partitionInterval = .milliseconds(500)
+        plan.network.partitions = [.leader, .none]
+        plan.reads = 7
         return plan
     }
 

@@ -7,6 +7,8 @@ package enum Defect: String, CaseIterable, Sendable {
     case votesBeforeDurable, acknowledgesBeforeDurable, countsEarlierTerms, changesBeforeOwnCommit
     case usesCommittedConfiguration, leaseFromResponse, leaseJudgedAtTick, leaseAfterTimeoutNow, leaseBeforeApplied
     case votesAfterStart
+    /// A follower whose connection to the leader is refused votes before its promise has ended (rule 57).
+    case suspicionEndsPromise
     /// A node that has lost its disks votes as if it still had them (rule 26).
     case keepsIdentity
     /// A node that restarts with a shorter election timeout forgets its earlier promises to leaders (rule 28).
@@ -89,6 +91,7 @@ package enum Defect: String, CaseIterable, Sendable {
             case .leaseFromResponse: .leaseFromResponse
             case .leaseAfterTimeoutNow: .leaseAfterTimeoutNow
             case .trustsSnapshots: .trustsSnapshots
+            case .suspicionEndsPromise: .suspicionEndsPromise
             default: []
             }
         }

@@ -130,6 +130,8 @@ package struct Plan: Sendable {
     package var trailingEntries: UInt64 = 0
     /// Factors for the election timeout in ``raft``. Each node picks one at random when it starts.
     package var electionTimeoutFactors = [1]
+    /// Whether nodes notice that a process has ended, and that a partition has reset their connections.
+    package var reportsRefusals = false
     package var raft = Self.raftSettings
     package var log = Self.logConfiguration
 
@@ -240,6 +242,7 @@ extension Plan {
         self.raft.pacesCatchUp = random.once(in: 2)
         self.raft.maximumUnstableSize = random.pick([8 << 10, 64 << 10])
         self.raft.leases = !random.once(in: 5)
+        (self.raft.shortensPromises, self.reportsRefusals) = (seed % 4 != 0, seed % 3 != 0)
         self.log.segmentSize = random.pick([8 << 10, 32 << 10])
         self.log.recentEntriesSize = random.pick([1 << 10, 8 << 10, 32 << 10])
         self.log.maximumLogSize = random.pick([64 << 10, 512 << 10])

@@ -51,6 +51,8 @@ package struct RaftCore: Sendable {
         case message(Message, from: NodeID)
         /// A part of a message has arrived from a node.
         case contact(NodeID)
+        /// An attempt to connect to a node has failed.
+        case unreachable(NodeID)
         /// The entries of a write are durable.
         case persisted(UInt64)
         /// The log has failed.
@@ -111,6 +113,8 @@ package struct RaftCore: Sendable {
         /// Whether the node may now replace its damaged databases and its log. This is `true` at most once.
         package var mayReplaceData = false
         package var snapshotsNeeded: [NodeID] = []
+        /// The voters to which to connect now, because an election is about to begin.
+        var greetings: [NodeID] = []
         /// The numbers of snapshot transfers to cancel, because the log no longer has the entries that follow the
         /// snapshot.
         package var droppedStreams: [UInt64] = []
@@ -235,12 +239,16 @@ package struct RaftCore: Sendable {
     // MARK: Events
 
     package mutating func handle(_ event: Event, now: MonotonicInstant) {
+        self.raft.advance(to: now)
         switch event {
         case .message(let message, let sender):
             self.leaderless?.received(message, from: sender, self.raft.configuration, now: now)
             self.note(sender, isRestored: message.report.isRestored)
             self.raft.step(message, from: sender)
         case .contact(let node): self.raft.contact(from: node)
+        case .unreachable(let node):
+            guard self.raft.cannotReach(node) else { break }
+            self.actions.greetings = self.raft.configuration.voters.filter { $0 != node && $0 != self.raft.id }
         case .persisted(let number):
             self.storage.persisted(number)
             self.storage.retry()
@@ -448,10 +456,15 @@ package struct RaftCore: Sendable {
     // MARK: Time
 
     /// The latest time for the next call of ``advance(to:)``.
-    package var deadline: MonotonicInstant { min(self.nextTick, self.pace.due ?? self.nextTick) }
+    package var deadline: MonotonicInstant {
+        min(self.nextTick, self.pace.due ?? self.nextTick, self.raft.nextCampaign ?? self.nextTick)
+    }
 
-    /// Processes a tick if one is due, and lets lagging members continue to catch up if their pause is over.
+    /// Processes a tick or an election if one is due, and lets lagging members continue to catch up if their pause is
+    /// over.
     package mutating func advance(to now: MonotonicInstant) {
+        self.raft.advance(to: now)
+        self.raft.campaignIfDue()
         if now >= self.nextTick {
             self.nextTick = now + self.settings.raft.tickInterval
             self.tick(now: now)

@@ -130,6 +130,7 @@ package final class RaftDriver: Replicator {
     package func begin(_ engine: any ApplierEngine) {
         // Damage that a reader finds fails no write, so an idle node would not notice it otherwise.
         self.log.whenDamaged { [weak self] in self?.inbox.append(.failed($0.description)) }
+        self.transport.whenUnreachable { [weak self] in self?.inbox.append(.unreachable($0)) }
         let redone = max(engine.appliedIndex, self.log.firstIndex.previous)
         if redone < self.applier.applied {
             self.applier.continueRedo(after: redone)
@@ -307,6 +308,7 @@ package final class RaftDriver: Replicator {
             }
         }
         for done in actions.done { done() }
+        for node in actions.greetings { self.transport.greet(node) }
         for node in actions.snapshotsNeeded { self.delegate.snapshotNeeded(node) }
         for stream in actions.droppedStreams { self.delegate.streamDropped(stream) }
         if let term = actions.abandonsSnapshotsBefore { self.delegate.abandonSnapshots(term) }

@@ -10,10 +10,16 @@ package protocol RaftTransport: Sendable {
     func send(_ message: ReadIndexMessage, to node: NodeID)
     /// Returns why the last attempt to connect to a node failed, or `nil` if it did not fail.
     func failure(of node: NodeID) -> String?
+    /// Sets the closure to call after each failed attempt to connect to a node.
+    func whenUnreachable(_ body: @escaping @Sendable (NodeID) -> Void)
 }
 
 extension RaftTransport {
     package func failure(of node: NodeID) -> String? { nil }
+    package func whenUnreachable(_ body: @escaping @Sendable (NodeID) -> Void) {}
+
+    /// Opens the connections to and from a node. Its response is ignored, because no pending request has the context 0.
+    func greet(_ node: NodeID) { self.send(.request(context: 0), to: node) }
 }
 
 /// A follower's request for a read index, or the leader's response.

@@ -138,7 +138,9 @@ package final class Greeter: Sendable {
         // Only members of the cluster need to know that this node is joining it.
         hello.cluster = side == .connecting && id != 0 ? self.cluster : self.configuredCluster
         hello.directoryID = self.node.directory.rawValue
-        hello.listChecksum = self.node.isRepairing ? 0 : self.state.withLock { $0.listChecksum }
+        // A node without data of its cluster is no reason for a recovered one to stop.
+        let isJoining = hello.cluster != self.configuredCluster
+        hello.listChecksum = self.node.isRepairing || isJoining ? 0 : self.state.withLock { $0.listChecksum }
         hello.nonce = (0..<Greeting.nonceSize).map { _ in UInt8.random(in: 0...255, using: &random) }
         hello.address = self.node.address
         hello.newestVersion = UInt64(self.node.version.rawValue)

@@ -170,7 +170,7 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
         defer { self.mark = MessageMark() }
         switch message {
         case .raft(.appendEntries(var append)):
-            append.round = self.mark.round
+            (append.round, append.promise) = (self.mark.round, self.mark.promise)
             append.previousChecksum = self.mark.previousChecksum
             append.report = self.mark.report
             return .raft(.appendEntries(append))

@@ -9,7 +9,8 @@ import NIOPosix
 import Synchronization
 
 /// The connection on which this node sends messages to another node. It opens when there is a message to send,
-/// including after a failure.
+/// including after a failure. If a connection breaks, the link also tries a few new ones by itself, so that a follower
+/// soon learns whether its leader still accepts connections (rule 57).
 ///
 /// The other node can have two addresses: the configured one, and a newer one that it has reported. If the node is not
 /// at the configured address, the link tries the reported one.
@@ -32,6 +33,8 @@ final class PeerLink: @unchecked Sendable {
     /// The size of the parts of a long message, in bytes.
     private static let partSize = 256 << 10
     private static let maximumSurplus = 1024
+    /// Late messages of a leader end a suspicion, so one failed attempt is not enough.
+    private static let maximumProbes = 4
     private static let backoff = Backoff(first: .milliseconds(25))
 
     let id: NodeID
@@ -39,8 +42,9 @@ final class PeerLink: @unchecked Sendable {
     private let dial: DqliteNodeConfiguration.Dial
     private let greeter: Greeter
     private let logger: Logger
-    /// Called with the ID of the other node and the address at which it has accepted a connection.
-    private let reached: @Sendable (NodeID, String) -> Void
+    /// Called after each attempt to connect, with the ID of the other node, and with the address at which it has
+    /// accepted the connection, or `nil`.
+    private let reached: @Sendable (NodeID, String?) -> Void
     /// The addresses at which the other node may be, in the order in which to try them.
     private var addresses: [String]
     /// The address of the current connection.
@@ -56,6 +60,9 @@ final class PeerLink: @unchecked Sendable {
     private var isWriting = false
     private var isStopped = false
     private var failures = 0
+    /// The number of attempts that the link may still make without a message. Only a write grants them, so a node that
+    /// closes each connection causes no endless loop.
+    private var probes = 0
     private let lastFailure = Mutex<String?>(nil)
     /// The number of frames that were passed to `write(_:)` since the connection was last writable.
     private var surplus = 0
@@ -63,7 +70,7 @@ final class PeerLink: @unchecked Sendable {
     init(
         id: NodeID, addresses: [String], greeter: Greeter, eventLoop: any EventLoop,
         dial: @escaping DqliteNodeConfiguration.Dial, logger: Logger,
-        reached: @escaping @Sendable (NodeID, String) -> Void
+        reached: @escaping @Sendable (NodeID, String?) -> Void
     ) {
         self.id = id
         self.addresses = addresses
@@ -155,6 +162,7 @@ final class PeerLink: @unchecked Sendable {
         case .open(let channel):
             // Limit the number of buffered frames for a node that does not read.
             self.surplus = channel.isWritable ? 0 : self.surplus + frames.count
+            self.probes = Self.maximumProbes
             guard self.surplus < Self.maximumSurplus else { return }
             self.isWriting = true
             for frame in frames { channel.write(frame, promise: nil) }
@@ -236,7 +244,7 @@ final class PeerLink: @unchecked Sendable {
         }
         self.state = .open(channel)
         self.pause = nil
-        self.failures = 0
+        (self.failures, self.probes) = (0, 0)
         self.lastFailure.withLock { $0 = nil }
         self.reached(self.id, self.address)
         channel.closeFuture.hop(to: self.eventLoop).whenComplete { _ in self.closed(channel) }
@@ -249,7 +257,14 @@ final class PeerLink: @unchecked Sendable {
     private func closed(_ channel: any Channel) {
         guard case .open(let current) = self.state, current === channel else { return }
         self.bulk = []
+        self.probe()
+    }
+
+    private func probe() {
         self.state = .closed
+        guard self.probes > 0, !self.isStopped else { return }
+        self.probes -= 1
+        self.connect()
     }
 
     private func failed(_ error: any Error) {
@@ -263,11 +278,12 @@ final class PeerLink: @unchecked Sendable {
                 metadata: ["dqlite.peer": "\(self.id)", "peer.address": "\(self.address)", "error": "\(error)"])
         }
         guard !self.isStopped else { return }
+        self.reached(self.id, nil)
         self.state = .pausing
         let pause = Self.backoff.pause(after: self.pause)
         self.pause = pause
         self.eventLoop.scheduleTask(in: TimeAmount(pause)) {
-            if case .pausing = self.state { self.state = .closed }
+            if case .pausing = self.state { self.probe() }
         }
     }
 }

@@ -25,6 +25,7 @@ package final class PeerTransport: RaftTransport {
         /// The address at which each node last accepted a connection.
         var reached: [NodeID: String] = [:]
         var isStopped = false
+        var unreachable: (@Sendable (NodeID) -> Void)?
 
         /// Returns the addresses at which a node may be: the configured one, followed by the reported ones.
         ///
@@ -129,11 +130,8 @@ package final class PeerTransport: RaftTransport {
             }
         }
         guard let member = configuration[own.member], member.address != own.address else { return [] }
-        for server in configuration.servers where server.id != own.member {
-            // Any message opens a connection, whose greeting contains the address. The response is ignored, because no
-            // pending request has the context 0.
-            self.send(.request(context: 0), to: server.id)
-        }
+        // The greeting contains the address.
+        for server in configuration.servers where server.id != own.member { self.greet(server.id) }
         return []
     }
 
@@ -160,6 +158,10 @@ package final class PeerTransport: RaftTransport {
 
     package func failure(of node: NodeID) -> String? { self.state.withLock { $0.links[node] }?.failure }
 
+    package func whenUnreachable(_ body: @escaping @Sendable (NodeID) -> Void) {
+        self.state.withLock { $0.unreachable = body }
+    }
+
     package func stop() {
         let links = self.state.withLock { state in
             defer { state.links = [:] }
@@ -177,7 +179,11 @@ package final class PeerTransport: RaftTransport {
             let link = PeerLink(
                 id: node, addresses: addresses, greeter: self.greeter, eventLoop: self.group.next(), dial: self.dial,
                 logger: self.logger
-            ) { [weak self] node, address in self?.state.withLock { $0.reached[node] = address } }
+            ) { [weak self] node, address in
+                guard let self else { return }
+                if let address { return self.state.withLock { $0.reached[node] = address } }
+                self.state.withLock { $0.unreachable }?(node)
+            }
             state.links[node] = link
             return link
         }

@@ -16,7 +16,7 @@ package enum PeerMessage: Sendable {
 /// The values of a message that its frame does not contain.
 package struct MessageMark: Hashable, Sendable {
     var round: UInt64 = 0
-    /// In a response, how long the follower promises not to vote for another node.
+    /// How long the follower promises, or is asked to promise, not to vote for another node.
     var promise = Duration.zero
     /// See ``AppendEntries/previousChecksum``.
     var previousChecksum: UInt64 = 0
@@ -60,9 +60,11 @@ enum RaftCodec {
         var mark = RoundMark()
         switch message {
         case .appendEntries(let append):
-            mark = RoundMark(round: append.round, previousChecksum: append.previousChecksum)
+            mark = RoundMark(
+                round: append.round, promise: Self.microseconds(append.promise),
+                previousChecksum: append.previousChecksum)
         case .appendEntriesResult(let result):
-            mark = RoundMark(round: result.round, promise: UInt64(max(0, result.promise / .microseconds(1))))
+            mark = RoundMark(round: result.round, promise: Self.microseconds(result.promise))
         default: break
         }
         let report = message.report
@@ -70,6 +72,8 @@ enum RaftCodec {
         mark.report = report
         return Self.frame(mark, allocator)
     }
+
+    private static func microseconds(_ duration: Duration) -> UInt64 { UInt64(max(0, duration / .microseconds(1))) }
 
     /// Returns the frame of a message without its round, or `nil` for a snapshot, which uses a separate connection.
     static func frame(_ message: DqliteRaft.Message, allocator: ByteBufferAllocator) -> ByteBuffer? {
