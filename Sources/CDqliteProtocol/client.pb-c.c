@@ -412,6 +412,96 @@ void   dqlite__exec_sqlrequest__free_unpacked
   assert(message->base.descriptor == &dqlite__exec_sqlrequest__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__atomic_batch_request__init
+                     (Dqlite__AtomicBatchRequest         *message)
+{
+  static const Dqlite__AtomicBatchRequest init_value = DQLITE__ATOMIC_BATCH_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__atomic_batch_request__get_packed_size
+                     (const Dqlite__AtomicBatchRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__atomic_batch_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__atomic_batch_request__pack
+                     (const Dqlite__AtomicBatchRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__atomic_batch_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__atomic_batch_request__pack_to_buffer
+                     (const Dqlite__AtomicBatchRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__atomic_batch_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__AtomicBatchRequest *
+       dqlite__atomic_batch_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__AtomicBatchRequest *)
+     protobuf_c_message_unpack (&dqlite__atomic_batch_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__atomic_batch_request__free_unpacked
+                     (Dqlite__AtomicBatchRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__atomic_batch_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__batch_statement__init
+                     (Dqlite__BatchStatement         *message)
+{
+  static const Dqlite__BatchStatement init_value = DQLITE__BATCH_STATEMENT__INIT;
+  *message = init_value;
+}
+size_t dqlite__batch_statement__get_packed_size
+                     (const Dqlite__BatchStatement *message)
+{
+  assert(message->base.descriptor == &dqlite__batch_statement__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__batch_statement__pack
+                     (const Dqlite__BatchStatement *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__batch_statement__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__batch_statement__pack_to_buffer
+                     (const Dqlite__BatchStatement *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__batch_statement__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__BatchStatement *
+       dqlite__batch_statement__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__BatchStatement *)
+     protobuf_c_message_unpack (&dqlite__batch_statement__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__batch_statement__free_unpacked
+                     (Dqlite__BatchStatement *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__batch_statement__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__query_sqlrequest__init
                      (Dqlite__QuerySQLRequest         *message)
 {
@@ -2864,6 +2954,108 @@ const ProtobufCMessageDescriptor dqlite__exec_sqlrequest__descriptor =
   (ProtobufCMessageInit) dqlite__exec_sqlrequest__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
+static const ProtobufCFieldDescriptor dqlite__atomic_batch_request__field_descriptors[1] =
+{
+  {
+    "statements",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__AtomicBatchRequest, n_statements),
+    offsetof(Dqlite__AtomicBatchRequest, statements),
+    &dqlite__batch_statement__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__atomic_batch_request__field_indices_by_name[] = {
+  0,   /* field[0] = statements */
+};
+static const ProtobufCIntRange dqlite__atomic_batch_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__atomic_batch_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.AtomicBatchRequest",
+  "AtomicBatchRequest",
+  "Dqlite__AtomicBatchRequest",
+  "dqlite",
+  sizeof(Dqlite__AtomicBatchRequest),
+  1,
+  dqlite__atomic_batch_request__field_descriptors,
+  dqlite__atomic_batch_request__field_indices_by_name,
+  1,  dqlite__atomic_batch_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__atomic_batch_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__batch_statement__field_descriptors[3] =
+{
+  {
+    "sql",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__BatchStatement, sql),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "parameters",
+    3,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__BatchStatement, n_parameters),
+    offsetof(Dqlite__BatchStatement, parameters),
+    &dqlite__value__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "required_changes",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    offsetof(Dqlite__BatchStatement, optional_required_changes_case),
+    offsetof(Dqlite__BatchStatement, required_changes),
+    NULL,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__batch_statement__field_indices_by_name[] = {
+  1,   /* field[1] = parameters */
+  2,   /* field[2] = required_changes */
+  0,   /* field[0] = sql */
+};
+static const ProtobufCIntRange dqlite__batch_statement__number_ranges[1 + 1] =
+{
+  { 2, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor dqlite__batch_statement__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.BatchStatement",
+  "BatchStatement",
+  "Dqlite__BatchStatement",
+  "dqlite",
+  sizeof(Dqlite__BatchStatement),
+  3,
+  dqlite__batch_statement__field_descriptors,
+  dqlite__batch_statement__field_indices_by_name,
+  1,  dqlite__batch_statement__number_ranges,
+  (ProtobufCMessageInit) dqlite__batch_statement__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
 static const ProtobufCFieldDescriptor dqlite__query_sqlrequest__field_descriptors[3] =
 {
   {
@@ -3881,7 +4073,7 @@ const ProtobufCMessageDescriptor dqlite__weight_request__descriptor =
   (ProtobufCMessageInit) dqlite__weight_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[6] =
+static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[7] =
 {
   {
     "code",
@@ -3955,10 +4147,23 @@ static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "failed_statement",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__FailureResponse, failed_statement),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   4,   /* field[4] = awaited_write_lock */
   0,   /* field[0] = code */
+  6,   /* field[6] = failed_statement */
   3,   /* field[3] = leader_address */
   1,   /* field[1] = message */
   2,   /* field[2] = outcome */
@@ -3967,7 +4172,7 @@ static const unsigned dqlite__failure_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__failure_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
 {
@@ -3977,7 +4182,7 @@ const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
   "Dqlite__FailureResponse",
   "dqlite",
   sizeof(Dqlite__FailureResponse),
-  6,
+  7,
   dqlite__failure_response__field_descriptors,
   dqlite__failure_response__field_indices_by_name,
   1,  dqlite__failure_response__number_ranges,
@@ -5701,21 +5906,25 @@ const ProtobufCEnumDescriptor dqlite__write_outcome__descriptor =
   dqlite__write_outcome__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[5] =
+static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[7] =
 {
   { "FEATURE_UNSPECIFIED", "DQLITE__FEATURE__FEATURE_UNSPECIFIED", 0 },
   { "FEATURE_SHARED_CONNECTIONS", "DQLITE__FEATURE__FEATURE_SHARED_CONNECTIONS", 1 },
   { "FEATURE_LOCAL_READS", "DQLITE__FEATURE__FEATURE_LOCAL_READS", 2 },
   { "FEATURE_RESOLVE", "DQLITE__FEATURE__FEATURE_RESOLVE", 3 },
   { "FEATURE_AWAIT_CHANGE", "DQLITE__FEATURE__FEATURE_AWAIT_CHANGE", 4 },
+  { "FEATURE_ATOMIC_BATCH", "DQLITE__FEATURE__FEATURE_ATOMIC_BATCH", 5 },
+  { "FEATURE_NAMED_SESSIONS", "DQLITE__FEATURE__FEATURE_NAMED_SESSIONS", 6 },
 };
 static const ProtobufCIntRange dqlite__feature__value_ranges[] = {
-{0, 0},{0, 5}
+{0, 0},{0, 7}
 };
-static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[5] =
+static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[7] =
 {
+  { "FEATURE_ATOMIC_BATCH", 5 },
   { "FEATURE_AWAIT_CHANGE", 4 },
   { "FEATURE_LOCAL_READS", 2 },
+  { "FEATURE_NAMED_SESSIONS", 6 },
   { "FEATURE_RESOLVE", 3 },
   { "FEATURE_SHARED_CONNECTIONS", 1 },
   { "FEATURE_UNSPECIFIED", 0 },
@@ -5727,9 +5936,9 @@ const ProtobufCEnumDescriptor dqlite__feature__descriptor =
   "Feature",
   "Dqlite__Feature",
   "dqlite",
-  5,
+  7,
   dqlite__feature__enum_values_by_number,
-  5,
+  7,
   dqlite__feature__enum_values_by_name,
   1,
   dqlite__feature__value_ranges,

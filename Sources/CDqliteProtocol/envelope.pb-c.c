@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[51] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[53] =
 {
   {
     "request_id",
@@ -967,6 +967,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[51] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "atomic_batch",
+    309,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, atomic_batch),
+    &dqlite__atomic_batch_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "sends_heartbeats",
     1000,
     PROTOBUF_C_LABEL_NONE,
@@ -1026,12 +1038,26 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[51] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "accepts_early_response",
+    1005,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, accepts_early_response),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
+  52,   /* field[52] = accepts_early_response */
   28,   /* field[28] = add */
   29,   /* field[29] = assign */
+  46,   /* field[46] = atomic_batch */
   45,   /* field[45] = await_change */
-  50,   /* field[50] = awaits_change */
+  51,   /* field[51] = awaits_change */
   12,   /* field[12] = batch */
   9,   /* field[9] = cancel */
   17,   /* field[17] = client */
@@ -1050,7 +1076,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   23,   /* field[23] = finalize */
   10,   /* field[10] = grant */
   18,   /* field[18] = heartbeat */
-  49,   /* field[49] = holds_snapshot */
+  50,   /* field[50] = holds_snapshot */
   13,   /* field[13] = in_transaction */
   26,   /* field[26] = interrupt */
   16,   /* field[16] = leader */
@@ -1068,15 +1094,15 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   43,   /* field[43] = resolve */
   15,   /* field[15] = resolve_after */
   44,   /* field[44] = resolve_rows */
-  46,   /* field[46] = sends_heartbeats */
+  47,   /* field[47] = sends_heartbeats */
   1,   /* field[1] = session_id */
   38,   /* field[38] = status */
   2,   /* field[2] = timeout_ms */
   33,   /* field[33] = transfer */
   42,   /* field[42] = upload */
   39,   /* field[39] = verify */
-  48,   /* field[48] = wants_commit_index */
-  47,   /* field[47] = wants_declared_types */
+  49,   /* field[49] = wants_commit_index */
+  48,   /* field[48] = wants_declared_types */
   35,   /* field[35] = weight */
   3,   /* field[3] = window */
 };
@@ -1086,8 +1112,8 @@ static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
   { 18, 14 },
   { 276, 36 },
   { 300, 37 },
-  { 1000, 46 },
-  { 0, 51 }
+  { 1000, 47 },
+  { 0, 53 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1097,7 +1123,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  51,
+  53,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   5,  dqlite__request__number_ranges,

@@ -337,6 +337,13 @@ extension DqliteDatabase: DqliteQueryable {
         return try await self.client.execute(query, options: options, file: file, line: line)
     }
 
+    public func execute(
+        _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
+    ) async throws(DqliteError) -> DqliteBatchResults {
+        if self.isMigrating { try await self.awaitMigrations(options, file, line) }
+        return try await self.client.execute(batch, options: options, file: file, line: line)
+    }
+
     public func withTransaction<Value>(
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value

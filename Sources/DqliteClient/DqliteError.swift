@@ -11,7 +11,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
             case cancelled, deadlineExceeded, connectFailed, connectionClosed, notLeader, leadershipLost, sqlite
             case protocolViolation, decoding, invalidQuery, invalidConfiguration, tooManyRequests, rowTooLarge
             case transactionEnded, transactionInProgress, resultNotRead, rowsAlreadyRead
-            case noLeader, clientIsShutDown, noRow, severalRows, invalidMigration, schemaMismatch
+            case noLeader, clientIsShutDown, noRow, severalRows, invalidMigration, schemaMismatch, unexpectedChanges
         }
 
         let base: Base
@@ -69,6 +69,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         /// The database's schema differs from the one that the program expects. See
         /// ``DqliteQueryable/verifySchema(_:options:file:line:)``.
         public static var schemaMismatch: Code { Code(base: .schemaMismatch) }
+        /// A statement of a ``DqliteBatch`` has changed another number of rows than it requires.
+        public static var unexpectedChanges: Code { Code(base: .unexpectedChanges) }
     }
 
     /// Whether a failed write was committed.
@@ -112,6 +114,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         /// The ID of the transaction whose statement failed, or `nil` if the statement was not part of a transaction.
         var transactionID: UInt64?
         var cause: Cause?
+        var failedStatement: Int?
     }
 
     // A class keeps the size of the error at one word.
@@ -153,6 +156,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     public var file: String { self.content.file }
     /// The line of the failed call.
     public var line: Int { self.content.line }
+    /// The ``DqliteBatchStatement/index`` of the statement of a batch that has failed, or `nil` if no single one has.
+    public var failedStatement: Int? { self.content.failedStatement }
 
     /// The ID of the transaction whose statement failed, or `nil` if the statement was not part of a transaction.
     var transactionID: UInt64? { self.content.transactionID }
@@ -209,6 +214,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
 
     /// Returns the same error with another outcome.
     package func with(outcome: Outcome) -> DqliteError { self.changed { $0.outcome = outcome } }
+    func with(failedStatement: Int) -> DqliteError { self.changed { $0.failedStatement = failedStatement } }
     func with(cause: Cause) -> DqliteError { self.changed { $0.cause = cause } }
 
     /// Returns the same error, marked as the error of a statement in `transaction`. Does not mark it if `transaction`

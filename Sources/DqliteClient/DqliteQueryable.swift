@@ -15,6 +15,13 @@ public protocol DqliteQueryable: Sendable {
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult
 
+    /// Runs the statements of a batch, all or nothing.
+    ///
+    /// - Throws: ``DqliteError``.
+    func execute(
+        _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
+    ) async throws(DqliteError) -> DqliteBatchResults
+
     /// Runs `body` in a transaction, or in a savepoint if this value is a transaction.
     ///
     /// - Throws: The error that `body` throws, or ``DqliteError``.

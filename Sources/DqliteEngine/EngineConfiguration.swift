@@ -43,6 +43,8 @@ public struct EngineConfiguration: Sendable {
     /// The maximum size of the rows of a writing statement in autocommit mode, in bytes. They are held in memory until
     /// the statement is committed.
     public var maximumHeldResult = 16 << 20
+    /// Whether all requests in the dqlite encoding accept early responses (rule 6).
+    package var respondsEarly = false
     /// How long a writer waits for the write lock before it fails with SQLITE_BUSY (5). A session can change this with
     /// `PRAGMA busy_timeout`.
     public var writeTimeout: Duration = .seconds(5)
@@ -131,7 +133,7 @@ public struct EngineConfiguration: Sendable {
     package var partPages = 248
     /// The number of pages of a transaction above which it keeps them on the disk.
     package var memoryPages = 4096
-    /// Whether a database exceeds ``batchesInFlight`` while commits are slow.
+    /// Whether a database exceeds ``batchesInFlight`` while commits are slow, and lets batches wait for queued writers.
     package var pacesBatches = false
     /// Whether a statement may exceed ``maximumTemporarySize`` by twice the size of its database.
     package var temporarySizeGrows = false

@@ -25,6 +25,8 @@
         package static let hidesDamageFromObservers = EngineDefects(rawValue: 128)
         /// Compares each batch alone with the free space.
         package static let reservesNoSpace = EngineDefects(rawValue: 256)
+        /// Lets ROLLBACK succeed without waiting for the transactions that early responses have shown.
+        package static let confirmsEarlyResponses = EngineDefects(rawValue: 512)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

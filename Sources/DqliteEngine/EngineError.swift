@@ -10,6 +10,8 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     public var outcome: WriteOutcome
     /// Whether the request was stopped while it waited for the write lock.
     package var awaitedWriteLock = false
+    /// The position of the statement of a batch that has failed, from 1 on, or zero.
+    package var failedStatement = 0
 
     public init(code: UInt64, message: String, outcome: WriteOutcome = .notCommitted) {
         self.code = code

@@ -49,6 +49,8 @@ public enum FailureCode {
     public static let abortRollback: UInt64 = 516
     /// SQLITE_BUSY_SNAPSHOT: another transaction was committed after this one first read the database.
     public static let busySnapshot: UInt64 = 517
+    /// SQLITE_CONSTRAINT_FUNCTION: a statement of a batch has changed another number of rows than it requires.
+    public static let unexpectedChanges: UInt64 = 1043
 
     /// A code of dqlite: the database does not exist.
     public static let databaseNotFound: UInt64 = 1002

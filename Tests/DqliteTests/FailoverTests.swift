@@ -32,14 +32,14 @@ struct FailoverTests {
         }
     }
 
-    /// The transaction gives up on the leader first, because it cannot open its session. The write is still in flight.
+    /// The second call gives up on the leader first, because it cannot open its session. The write is still in flight.
     @Test func writeToPausedLeaderSucceedsAfterClientHasMovedOn() async throws {
         try await DqliteTestCluster.with(migrations: Self.migrations) { cluster, database in
             let options = DqliteCallOptions(timeout: .seconds(30))
             cluster.pause(try await cluster.leader())
             async let write = database.execute("INSERT INTO book (title) VALUES ('Earthsea')", options: options)
-            try await database.withTransaction(retry: .ifNotCommitted, options: options) { transaction in
-                try await transaction.execute("INSERT INTO book (title) VALUES ('Ubik')")
+            try await database.withConnection(options: options) { connection in
+                _ = try await connection.execute("INSERT INTO book (title) VALUES ('Ubik')")
             }
             #expect(try await write.changes == 1)
             #expect(try await database.value("SELECT count(*) FROM book", as: Int.self) == 2)

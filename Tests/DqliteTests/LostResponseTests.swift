@@ -122,6 +122,16 @@ struct LostResponseTests {
         }
     }
 
+    @Test(arguments: Fault.allCases) func batchRunsOnceAndReturnsItsResults(fault: Fault) async throws {
+        try await self.through(fault, at: "UPDATE") { client in
+            var batch = DqliteBatch()
+            let before = batch.add("SELECT n FROM counter")
+            let update = batch.add("UPDATE counter SET n = n + 1", requiringChanges: 1)
+            let results = try await client.execute(batch)
+            #expect(try results[before].value(as: Int.self) == 0 && results[update].result.changes == 1)
+        }
+    }
+
     @Test(arguments: Fault.allCases) func transactionCommitsOnce(fault: Fault) async throws {
         try await self.through(fault, at: "COMMIT") { client in
             var runs = 0

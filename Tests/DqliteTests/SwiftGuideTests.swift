@@ -95,20 +95,42 @@ struct SwiftGuideTests {
 
     @Test func orderIsStoredOnce() async throws {
         struct SoldOut: Error {}
-        try await self.withDatabase { database in
-            for (number, item) in [(7, 1), (7, 1)] {
-                do {
-                    try await database.withTransaction(retry: .ifNotCommitted) { transaction in
-                        try await transaction.execute("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
-                        let stock: Int = try await transaction.value("SELECT stock FROM item WHERE id = \(item)")
-                        guard stock > 0 else { throw SoldOut() }
-                        try await transaction.execute("UPDATE item SET stock = stock - 1 WHERE id = \(item)")
-                    }
-                } catch let error as DqliteError where error.violatedConstraint == "sale.number" {
-                    // An earlier attempt has already stored this order.
+        func order(_ item: Int, as number: Int, in database: some DqliteQueryable) async throws {
+            do {
+                try await database.withTransaction(retry: .ifNotCommitted, options: .sharingCommits) { transaction in
+                    try await transaction.execute("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
+                    let stock: Int = try await transaction.value("SELECT stock FROM item WHERE id = \(item)")
+                    guard stock > 0 else { throw SoldOut() }
+                    try await transaction.execute("UPDATE item SET stock = stock - 1 WHERE id = \(item)")
                 }
+            } catch let error as DqliteError where error.violatedConstraint == "sale.number" {
+                // An earlier attempt has already stored this order.
             }
+        }
+        try await self.withDatabase { database in
+            for _ in 1...2 { try await order(1, as: 7, in: database) }
             #expect(try await database.value("SELECT stock FROM item", as: Int.self) == 4)
+        }
+    }
+
+    @Test func batchSellsOnlyWhatIsInStock() async throws {
+        struct SoldOut: Error {}
+        func sell(_ item: Int, as number: Int, in database: some DqliteQueryable) async throws -> Int {
+            var batch = DqliteBatch()
+            batch.add("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
+            batch.add("UPDATE item SET stock = stock - 1 WHERE id = \(item) AND stock > 0", requiringChanges: 1)
+            let stock = batch.add("SELECT stock FROM item WHERE id = \(item)")
+            do {
+                let results = try await database.execute(batch)
+                return try results[stock].value(as: Int.self)
+            } catch let error as DqliteError where error.code == .unexpectedChanges {
+                throw SoldOut()
+            }
+        }
+        try await self.withDatabase { database throws in
+            for number in 1...5 { #expect(try await sell(1, as: number, in: database) == 5 - number) }
+            await #expect(throws: SoldOut.self) { try await sell(1, as: 6, in: database) }
+            #expect(try await database.value("SELECT count(*) FROM sale", as: Int.self) == 5)
         }
     }
 

@@ -51,8 +51,19 @@ struct BankWorkload: Workload {
         let ballast = [
             "CREATE TABLE IF NOT EXISTS ballast (a)", "REPLACE INTO ballast (rowid, a) VALUES (1, randomblob(2500000))",
         ]
-        let isLarge = random.once(in: 30)
+        let (isLarge, isBatch, sharesCommits) = (random.once(in: 30), random.once(in: 3), random.once(in: 2))
         await self.recorder.perform(client: client.number, isWrite: true, action) {
+            if isBatch {
+                var batch = DqliteBatch()
+                batch.add("UPDATE account SET balance = balance + \(amount) WHERE number = \(to)")
+                batch.add(
+                    "UPDATE account SET balance = balance - \(amount) WHERE number = \(from) AND balance >= \(amount)",
+                    requiringChanges: 1)
+                batch.add("INSERT INTO ledger (number) VALUES (\(number))")
+                for sql in isLarge ? ballast : [] { batch.add(DqliteQuery(unsafeSQL: sql)) }
+                try await client.client.execute(batch)
+                return action
+            }
             if inOneRequest {
                 try await client.client.transact(
                     [
@@ -62,7 +73,8 @@ struct BankWorkload: Workload {
                     ] + (isLarge ? ballast : []))
                 return action
             }
-            try await client.client.withTransaction { transaction in
+            try await client.client.withTransaction(options: sharesCommits ? .sharingCommits : .defaults) {
+                transaction in
                 let rows = try await transaction.query("SELECT balance FROM account WHERE number = \(from)")
                     .decode(Int.self).collect()
                 guard let balance = rows.first, balance >= amount else { throw Insufficient() }

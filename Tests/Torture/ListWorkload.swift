@@ -19,7 +19,7 @@ struct ListWorkload: Workload {
     }
 
     func step(_ client: WorkloadClient, random: inout SeededRandom) async {
-        switch random.below(10) {
+        switch random.below(14) {
         case 0..<3: await self.append(client, self.list(&random), pad: random.below(1500))
         case 3..<5:
             let list = self.list(&random)
@@ -29,8 +29,12 @@ struct ListWorkload: Workload {
                 let values = try await client.client.query(Self.read(list)).decode(Int.self).collect()
                 return .init([.read(list: list, values: values)])
             }
-        case 5..<8: await self.transaction(client, self.steps(&random, mayAppend: true), .immediate)
+        case 5..<8:
+            let steps = self.steps(&random, mayAppend: true)
+            await self.transaction(client, steps, .immediate, sharesCommits: random.once(in: 2))
         case 8: await self.transaction(client, self.steps(&random, mayAppend: false), .deferred)
+        case 9, 10: await self.batch(client, self.steps(&random, mayAppend: true))
+        case 11, 12: await self.readAndThrow(client, from: self.list(&random) / 6 * 6)
         default: await self.appendInOneRequest(client, self.steps(&random, mayAppend: true))
         }
     }
@@ -55,25 +59,67 @@ struct ListWorkload: Workload {
         }
     }
 
-    private func transaction(
-        _ client: WorkloadClient, _ steps: [ListTransaction.Step], _ mode: DqliteTransaction.Mode
-    ) async {
-        let isWrite = steps.contains { if case .append = $0 { true } else { false } }
-        await self.recorder.perform(client: client.number, isWrite: isWrite, .init(steps)) {
-            try await client.client.withTransaction(mode) { transaction in
-                var done: [ListTransaction.Step] = []
-                for step in steps {
-                    switch step {
-                    case .append(let list, let value):
-                        try await transaction.execute("INSERT INTO item (list, value) VALUES (\(list), \(value))")
-                        done.append(step)
-                    case .read(let list, _):
-                        let values = try await transaction.query(Self.read(list)).decode(Int.self).collect()
-                        done.append(.read(list: list, values: values))
-                    }
-                }
-                return ListTransaction(done)
+    private static func isWrite(_ steps: [ListTransaction.Step]) -> Bool {
+        steps.contains { if case .append = $0 { true } else { false } }
+    }
+
+    private static func run(
+        _ steps: [ListTransaction.Step], in transaction: DqliteTransaction
+    ) async throws -> ListTransaction {
+        var done: [ListTransaction.Step] = []
+        for step in steps {
+            switch step {
+            case .append(let list, let value):
+                try await transaction.execute("INSERT INTO item (list, value) VALUES (\(list), \(value))")
+                done.append(step)
+            case .read(let list, _):
+                let values = try await transaction.query(Self.read(list)).decode(Int.self).collect()
+                done.append(.read(list: list, values: values))
             }
+        }
+        return ListTransaction(done)
+    }
+
+    private func transaction(
+        _ client: WorkloadClient, _ steps: [ListTransaction.Step], _ mode: DqliteTransaction.Mode,
+        sharesCommits: Bool = false
+    ) async {
+        await self.recorder.perform(client: client.number, isWrite: Self.isWrite(steps), .init(steps)) {
+            try await client.client.withTransaction(
+                mode, retry: sharesCommits ? .ifNotCommitted : .never,
+                options: sharesCommits ? .sharingCommits : .defaults
+            ) { try await Self.run(steps, in: $0) }
+        }
+    }
+
+    /// Reads all current lists in a transaction that shares commits, and passes them on in an error (rule 6).
+    private func readAndThrow(_ client: WorkloadClient, from first: Int) async {
+        struct Learned: Error { var reads: ListTransaction }
+        let steps = (first..<first + 6).map { ListTransaction.Step.read(list: $0, values: nil) }
+        await self.recorder.perform(client: client.number, isWrite: false, .init(steps)) {
+            do {
+                return try await client.client.withTransaction(retry: .ifNotCommitted, options: .sharingCommits) {
+                    throw Learned(reads: try await Self.run(steps, in: $0))
+                }
+            } catch let learned as Learned {
+                return learned.reads
+            }
+        }
+    }
+
+    private func batch(_ client: WorkloadClient, _ steps: [ListTransaction.Step]) async {
+        var batch = DqliteBatch()
+        let statements = steps.map { step -> DqliteBatchStatement<ListTransaction.Step> in
+            switch step {
+            case .append(let list, let value):
+                batch.add("INSERT INTO item (list, value) VALUES (\(list), \(value))", requiringChanges: 1)
+                    .map { _ in step }
+            case .read(let list, _): batch.add(Self.read(list)).map { .read(list: list, values: try $0.values()) }
+            }
+        }
+        await self.recorder.perform(client: client.number, isWrite: Self.isWrite(steps), .init(steps)) {
+            let results = try await client.client.execute(batch)
+            return ListTransaction(try statements.map { try results[$0] })
         }
     }
 

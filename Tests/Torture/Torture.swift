@@ -45,6 +45,7 @@ struct Torture: AsyncParsableCommand {
             PlantedDefects. The run fails if the checks work.
             """)
     var plantDefect = false
+    @Option(help: "Test the checks with this case of PlantedDefect, which needs the same build.") var plant: String?
     @Option(
         help: """
             A folder with the released programs `dqlite` and `torture`. Upgrade and roll back a cluster of these, \
@@ -96,6 +97,9 @@ struct Torture: AsyncParsableCommand {
         let (command, isUpgrade) = (self.command, self.upgradeFrom != nil)
         printLine(command)
         if self.plantDefect { setenv("DQLITE_PLANTED_DEFECT", "skipsVerification", 1) }
+        if let plant = self.plant { setenv("DQLITE_PLANTED_DEFECT", plant, 1) }
+        // Half of the clients use the dqlite encoding, for which the nodes decide.
+        if !isUpgrade, self.seed % 2 == 1 { setenv("DQLITE_EARLY_RESPONSES", "yes", 1) }
         let directory = FileManager.default.temporaryDirectory.appending(path: "torture-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         if self.tls { try await Certificates.create(in: directory) }

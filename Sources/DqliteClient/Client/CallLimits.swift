@@ -12,6 +12,8 @@ final class CallLimits: Sendable {
         case read, write, session
         /// A session whose first statement waits for the write lock.
         case lockingSession
+        /// A session for a transaction that begins without the write lock.
+        case deferredSession
     }
 
     /// The turns that a call has.
@@ -81,7 +83,7 @@ final class CallLimits: Sendable {
     func admit(_ use: Use, in database: String, until deadline: NIODeadline) async throws(DqliteError) -> Ticket {
         var ticket = Ticket()
         let database = try self.database(named: database)
-        if use != .session {
+        if use != .session, use != .deferredSession {
             let own = use == .read ? database.reads : database.writes
             try await own.take(until: deadline)
             ticket.own = own

@@ -217,7 +217,7 @@ public final class DqliteClient: DqliteQueryable {
         if self.reads.wrappingAdd(1, ordering: .relaxed).newValue % 64 == 0 { await Task.yield() }
     }
 
-    private func attempt<Value>(
+    func attempt<Value>(
         _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int, send: Send<Value>
     ) async throws(DqliteError) -> Value {
         do throws(DqliteError) {

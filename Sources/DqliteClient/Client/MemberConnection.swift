@@ -87,7 +87,8 @@ final class MemberConnection: Sendable {
         var ticket = try await self.limits.admit(use, in: database, until: deadline)
         do throws(DqliteError) {
             let connection =
-                try await use == .read || use == .write ? self.takeConnection(database) : self.openSession(database)
+                try await use == .read || use == .write
+                ? self.takeConnection(database) : self.openSession(database, isForTransaction: use != .session)
             return Lease(leader: self, connection: connection, ticket: ticket)
         } catch {
             ticket.release()
@@ -119,10 +120,18 @@ final class MemberConnection: Sendable {
         return self.first.link.read(query, in: database, freshness: freshness)
     }
 
-    private func openSession(_ database: String) async throws(DqliteError) -> DqliteConnection {
+    /// - Parameter isForTransaction: Whether the first statement is BEGIN, which can also report a failure to open.
+    private func openSession(_ database: String, isForTransaction: Bool = false) async throws(DqliteError)
+        -> DqliteConnection
+    {
         if self.state.withLock({ $0.isRetired }) { throw Self.retired }
         let isShared = self.first.link.encoding == .protobuf
-        let session = isShared ? try await self.first.openSession(database: database) : try await self.connect(database)
+        let session =
+            if isForTransaction, let unopened = self.first.unopenedSession(in: database) {
+                unopened
+            } else {
+                try await isShared ? self.first.openSession(database: database) : self.connect(database)
+            }
         self.state.withLock { $0.users += 1 }
         return session
     }

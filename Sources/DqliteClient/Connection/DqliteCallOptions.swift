@@ -66,6 +66,13 @@ public struct DqliteCallOptions: Hashable, Sendable {
     public var readConsistency: ReadConsistency?
     /// Whether a query also returns ``DqliteColumns/declaredTypes``.
     public var includesDeclaredTypes = false
+    /// Whether a transaction shares its commit with others, so that it does not hold the write lock while it waits for
+    /// their replication.
+    ///
+    /// Its closure can then read rows that are never committed, so it must not act on them outside of the transaction.
+    /// Its result, or its error, reaches the caller only after everything that it has read is durable. Otherwise, the
+    /// transaction fails as not committed, so use this with ``DqliteTransactionRetry/ifNotCommitted``.
+    public var sharesCommits = false
     var context = CallContext()
 
     /// These options for the parts of a call that is measured.
@@ -82,6 +89,13 @@ public struct DqliteCallOptions: Hashable, Sendable {
 
     /// Options that override nothing.
     public static var defaults: DqliteCallOptions { DqliteCallOptions() }
+
+    /// The default options with ``sharesCommits``.
+    public static var sharingCommits: DqliteCallOptions {
+        var options = DqliteCallOptions()
+        options.sharesCommits = true
+        return options
+    }
 }
 
 /// The state of a call that the layers of the client pass to each other.
@@ -100,6 +114,8 @@ struct CallContext: Hashable, Sendable {
     var beginsTransaction = false
     /// The deadline of BEGIN if the session exists only for this transaction of a client. Otherwise, `nil`.
     var beginDeadline: NIODeadline?
+    /// Whether the closure of a transaction begins without waiting for BEGIN, because it can run again.
+    var overlapsBegin = false
     /// Whether the call begins a transaction that cannot write.
     var isReadOnly = false
     /// Whether the write already has the protection of its ``WorkerRun``.

@@ -155,6 +155,16 @@ public final class DqliteConnection: DqliteQueryable {
             namesDatabase: true)
     }
 
+    /// Returns a new session that its first statement opens, or `nil` if the node needs a request for that. It shares
+    /// the exactly-once session of this connection.
+    func unopenedSession(in database: String) -> DqliteConnection? {
+        guard self.opened.has(.namedSessions), self.isOpen else { return nil }
+        return DqliteConnection(
+            link: self.link, sessionID: self.link.makeSession(), opened: self.opened, address: self.address,
+            database: database, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup,
+            logger: self.logger, namesDatabase: !database.hasSameBytes(as: self.database))
+    }
+
     /// Returns a connection to the same node on which every call fails.
     func closedCopy() -> DqliteConnection {
         let copy = DqliteConnection(
@@ -386,6 +396,7 @@ public final class DqliteConnection: DqliteQueryable {
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
             inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
             mayBeInTransaction: self.hasOwnHeartbeats.load(ordering: .relaxed),
+            acceptsEarlyResponses: inTransaction && self.transactionSlot.current?.sharesCommits == true,
             database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.has(.localReads),
             knowsResolve: self.opened.has(.resolve))
     }

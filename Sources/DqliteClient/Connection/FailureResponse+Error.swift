@@ -8,6 +8,7 @@ extension DqliteError {
         switch failure.code {
         case FailureCode.notLeader, FailureCode.legacyNotLeader: code = .notLeader
         case FailureCode.leadershipLost, FailureCode.legacyLeadershipLost: code = .leadershipLost
+        case FailureCode.unexpectedChanges where failure.failedStatement > 0: code = .unexpectedChanges
         default: code = .sqlite
         }
         let outcome: Outcome
@@ -28,6 +29,7 @@ extension DqliteError {
             server: ServerInfo(extendedResultCode: failure.code, message: failure.message),
             leaderHint: DqliteAddress(failure.leaderAddress))
         if failure.unknownRequest { self = self.with(cause: .unknownRequest) }
+        if failure.failedStatement > 0 { self = self.with(failedStatement: Int(clamping: failure.failedStatement - 1)) }
     }
 
     /// Creates the error for a Failure response that may be due to the request's deadline.

@@ -25,7 +25,9 @@ struct Requester: Sendable {
     var sendsHeartbeats = false
     /// Whether SQL may have begun a transaction, for which the client sends heartbeats too.
     var mayBeInTransaction = false
-    /// The database of statements without a session, or an empty string for the one that session 0 has opened.
+    /// Whether the requests belong to a transaction that shares its commit.
+    var acceptsEarlyResponses = false
+    /// The database of statements, or an empty string for the one that their session or session 0 has opened.
     var database = ""
     /// Whether the node knows the fields for local reads.
     var servesLocalReads = false
@@ -253,6 +255,8 @@ struct Requester: Sendable {
             request.anyBody = message.anyBody
             if Message.needsDatabase { request.database = self.database }
             request.wantsDeclaredTypes = options.includesDeclaredTypes
+            request.acceptsEarlyResponse =
+                self.acceptsEarlyResponses || (options.context.beginsTransaction && options.sharesCommits)
             options.context.write?.mark(&request)
             request.sendsHeartbeats =
                 self.sendsHeartbeats

@@ -1,4 +1,5 @@
 import DqliteProtocol
+import Synchronization
 
 /// When a client runs the closure of a failed transaction again.
 public enum DqliteTransactionRetry: Hashable, Sendable {
@@ -44,7 +45,8 @@ extension DqliteClient {
             var attempts = try self.begin(options, onlyReads: options.context.isReadOnly)
             let number = options.context.isReadOnly ? nil : self.readers.writes.begin()
             defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
-            end = try await self.retryInSession(&attempts, for: mode == .deferred ? .session : .lockingSession) {
+            end = try await self.retryInSession(&attempts, for: mode == .deferred ? .deferredSession : .lockingSession)
+            {
                 try await self.transact(mode, retry, options, in: $0, &$1, file, line, body)
             }
         } catch {
@@ -63,10 +65,13 @@ extension DqliteClient {
         var result: Value?
         var commit = options
         (commit.context.write, commit.context.beginDeadline) = (session.connection.makeWrite(), attempts.deadline)
+        let overlapsBegin = options.sharesCommits && retry == .ifNotCommitted
+        commit.context.overlapsBegin = overlapsBegin
         do {
             try await session.connection.withTransaction(mode, retry: .never, options: commit, file: file, line: line) {
                 transaction in
-                session.endWait()
+                if !overlapsBegin { session.endWait() }
+                defer { if overlapsBegin { session.endWait() } }
                 state = transaction.state
                 var open = OpenTransaction.current
                 if !options.context.isReadOnly { open.append(OpenTransaction(client: self, state: transaction.state)) }
@@ -74,9 +79,10 @@ extension DqliteClient {
                 result = value
                 commit.context.write?.floor = transaction.connection.link.appliedIndex
             }
-            await session.connection.close()
+            session.connection.drop()
             return result
         } catch {
+            if state?.hasFailedToBegin.load(ordering: .relaxed) == true { (state, result) = (nil, nil) }
             // Ignore errors of other databases that the closure uses.
             guard var reason = error as? DqliteError, state == nil || reason.transactionID == state?.id else {
                 await session.connection.close()
@@ -88,6 +94,8 @@ extension DqliteClient {
             if let result, let write = commit.context.write, reason.reaction(of: .exactlyOnceWrite) == .resolve,
                 state?.isInDoubt == false
             {
+                // Asking ends the exactly-once session, which all calls on this connection share.
+                self.board.forget(session.leader)
                 // The closure may have used up the time of the call.
                 var fresh = try self.begin(options)
                 let send = self.executing("COMMIT", file, line)

@@ -48,34 +48,34 @@ extension DqliteConnection {
         defer { self.transactionSlot.free() }
         if let interval = self.heartbeatInterval { self.link.heartbeats.begin(every: interval) }
         defer { if self.heartbeatInterval != nil { self.link.heartbeats.end() } }
-        do throws(DqliteError) {
-            var options = options
-            (options.context.write, options.context.beginsTransaction) = (nil, true)
-            if let deadline = options.context.beginDeadline { options.timeout = deadline.timeout(from: self.link.now) }
-            _ = try await self.send(DqliteQuery(unsafeSQL: mode.rawValue), options: options, file: file, line: line)
-        } catch {
-            // The node may have run BEGIN even though no response arrived.
-            if error.server == nil, error.outcome != .notCommitted { await self.rollBack(file: file, line: line) }
-            throw error.with(outcome: .notCommitted)
-        }
-        let state = TransactionState(encoding: self.link.encoding)
+        let beginning = try await self.begin(mode, options, file, line)
+        let state = TransactionState(encoding: self.link.encoding, sharesCommits: options.sharesCommits)
         self.transactionSlot.current = state
-        let result: Value
-        do {
-            result = try await body(
-                DqliteTransaction(connection: self, state: state, ownsSession: options.context.beginDeadline != nil))
+        let transaction = DqliteTransaction(
+            connection: self, state: state, ownsSession: options.context.beginDeadline != nil)
+        let end = await Result.of {
+            let result = try await body(transaction)
             if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(state) }
+            return result
+        }
+        let cause = self.finish(state)
+        do throws(DqliteError) {
+            try await beginning?.end()
         } catch {
-            let cause = self.finish(state)
-            state.cancelResults()
-            let wasOpen = await self.rollBack(file: file, line: line)
+            state.hasFailedToBegin.store(true, ordering: .relaxed)
+            await self.abandon(state, file, line)
+            throw error.with(outcome: .notCommitted).at(file: file, line: line, sql: mode.rawValue)
+        }
+        if case .failure(let error) = end {
+            let failure = await self.abandon(state, file, line)
+            try Self.requireConfirmation(of: state, by: failure)
             // If the transaction ended unnoticed, later statements may have been committed separately. The protobuf
             // encoding prevents this.
-            let endedUnnoticed = !wasOpen && cause == nil && self.link.encoding == .dqlite
+            let endedUnnoticed = failure?.findsNoTransaction == true && cause == nil && self.link.encoding == .dqlite
             throw Self.error(error, of: state, isInDoubt: state.isInDoubt || endedUnnoticed, file: file, line: line)
         }
         do throws(DqliteError) {
-            if let cause = self.finish(state) {
+            if let cause {
                 throw DqliteError(
                     .transactionEnded, outcome: state.isInDoubt ? .unknown : .notCommitted,
                     message: "the transaction ended when one of its statements failed", underlyingError: cause)
@@ -85,11 +85,50 @@ extension DqliteConnection {
                 "COMMIT", options: options, inTransaction: true, ignoringCancellation: true, file: file, line: line)
         } catch {
             // After some errors, SQLite keeps the transaction open.
-            state.cancelResults()
-            await self.rollBack(file: file, line: line)
+            let failure = await self.abandon(state, file, line)
+            if cause != nil { try Self.requireConfirmation(of: state, by: failure) }
             throw self.commitError(error, state).at(file: file, line: line).within(state)
         }
-        return result
+        return try end.get()
+    }
+
+    /// Sends BEGIN. Returns the request if the closure does not wait for it. If it fails, the node rejects the
+    /// closure's statements.
+    private func begin(
+        _ mode: DqliteTransaction.Mode, _ options: DqliteCallOptions, _ file: String, _ line: Int
+    ) async throws(DqliteError) -> (any PendingRequest)? {
+        var options = options
+        options.context.beginsTransaction = true
+        // BEGIN finds out whether the exactly-once session of the connection has ended. It leaves no receipt.
+        if options.context.write != nil {
+            options.context.write = self.opened.has(.namedSessions) ? self.makeWrite() : nil
+        }
+        if let deadline = options.context.beginDeadline { options.timeout = deadline.timeout(from: self.link.now) }
+        do throws(DqliteError) {
+            if options.context.overlapsBegin, self.link.encoding == .protobuf, !Task.isCancelled {
+                return try self.requester.send(ExecSQLRequest(sql: mode.rawValue), options: options)
+            }
+            _ = try await self.send(DqliteQuery(unsafeSQL: mode.rawValue), options: options, file: file, line: line)
+            return nil
+        } catch {
+            // The node may have run BEGIN even though no response arrived.
+            if error.server == nil, error.outcome != .notCommitted { await self.rollBack(file: file, line: line) }
+            throw error.with(outcome: .notCommitted)
+        }
+    }
+
+    /// Stops the results of a transaction, and rolls it back. Returns the error of ROLLBACK, if any.
+    @discardableResult
+    private func abandon(_ state: TransactionState, _ file: String, _ line: Int) async -> DqliteError? {
+        state.cancelResults()
+        return await self.rollBack(file: file, line: line)
+    }
+
+    /// Throws the error of ROLLBACK if the closure may have read rows that are not committed, so that nothing that
+    /// depends on them reaches its caller (rule 6).
+    private static func requireConfirmation(of state: TransactionState, by failure: DqliteError?) throws(DqliteError) {
+        guard state.sharesCommits, let failure, failure.server?.extendedResultCode != FailureCode.error else { return }
+        throw failure.with(outcome: state.isInDoubt ? .unknown : .notCommitted).within(state)
     }
 
     /// The time between heartbeats, or `nil` if the node ignores them.
@@ -148,23 +187,25 @@ extension DqliteConnection {
     /// Rolls back the transaction, even if the task is canceled. If ROLLBACK fails, closes the connection, which also
     /// rolls back the transaction.
     ///
-    /// - Returns: `false` if the transaction had already ended.
+    /// - Returns: The error of ROLLBACK, if any.
     @discardableResult
-    private func rollBack(file: String, line: Int) async -> Bool {
+    private func rollBack(file: String, line: Int) async -> DqliteError? {
         do throws(DqliteError) {
             _ = try await self.send("ROLLBACK", options: .defaults, ignoringCancellation: true, file: file, line: line)
-            return true
+            return nil
         } catch {
-            // For ROLLBACK, these codes mean that no transaction is open, because SQLite has already rolled it back.
-            switch error.server?.extendedResultCode {
-            case FailureCode.error, FailureCode.abortRollback: return false
-            default: break
-            }
-            if error.code != .connectionClosed {
+            if !error.findsNoTransaction, error.code != .connectionClosed {
                 self.logger.debug("Closing the connection, because ROLLBACK failed", metadata: ["error": "\(error)"])
                 await self.close()
             }
-            return true
+            return error
         }
+    }
+}
+
+extension DqliteError {
+    /// Whether this error of ROLLBACK means that SQLite or the node has already rolled back the transaction.
+    fileprivate var findsNoTransaction: Bool {
+        [FailureCode.error, FailureCode.abortRollback].contains(self.server?.extendedResultCode)
     }
 }

@@ -26,9 +26,15 @@ final class TransactionState: Sendable {
     /// A number that identifies the transaction in this process.
     let id = TransactionState.lastID.wrappingAdd(1, ordering: .relaxed).newValue
     private let encoding: WireEncoding
+    /// Whether the statements accept early responses (rule 6).
+    let sharesCommits: Bool
+    /// Whether BEGIN has failed while the closure was already running.
+    let hasFailedToBegin = Atomic(false)
     private let state = Mutex(State())
 
-    init(encoding: WireEncoding) { self.encoding = encoding }
+    init(encoding: WireEncoding, sharesCommits: Bool = false) {
+        (self.encoding, self.sharesCommits) = (encoding, sharesCommits)
+    }
 
     /// Whether part of the transaction may be committed although the node has not confirmed the client's COMMIT.
     var isInDoubt: Bool { self.state.withLock { $0.isInDoubt } }

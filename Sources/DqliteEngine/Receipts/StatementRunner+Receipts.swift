@@ -1,5 +1,6 @@
 internal import DqliteProtocol
 internal import DqliteRaft
+internal import DqliteThreads
 
 /// Turns responses into receipts, and receipts into responses.
 extension StatementRunner {
@@ -12,11 +13,22 @@ extension StatementRunner {
         let execution = self.running
         guard let write = execution.context.write else { return }
         execution.effects.isWriting = true
-        guard !self.database.beginWrite(write) else { return }
-        throw EngineError(
+        if !self.database.beginWrite(write) { throw self.writeSessionHasEnded }
+    }
+
+    /// Lets BEGIN fail if the exactly-once session that it names has ended, because the COMMIT would fail.
+    func checkWriteSession() throws(EngineError) {
+        guard !self.isStateless, !self.isInTransaction, let write = self.running.context.write,
+            !self.database.parts.writeSessions.withLock({ $0.isOpen(write.session) })
+        else { return }
+        throw self.writeSessionHasEnded
+    }
+
+    private var writeSessionHasEnded: EngineError {
+        EngineError(
             code: FailureCode.notLeader,
             message: "not leader: the exactly-once session has ended; open the database on the leader again",
-            outcome: execution.effects.hasCommitted ? .committed : .notCommitted)
+            outcome: self.running.effects.hasCommitted ? .committed : .notCommitted)
     }
 
     /// Leaves a receipt if the request is an exactly-once write, and has committed something in this slice.

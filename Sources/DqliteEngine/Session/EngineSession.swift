@@ -439,6 +439,10 @@ extension EngineSession: Job {
         switch thread {
         case .pool(let query) where !isBeginning || !(query.isLong || self.pool.isBusy): return next
         case .ending where !isBeginning: return next
+        // Other writers wait for this request, which would only return from the pool to the lane.
+        case .lane where isBeginning && self.runner.holdsWriteLock:
+            self.schedule(at: self.change { $0.putBack(next, at: .lane) })
+            return nil
         default:
             self.putBack(next)
             return nil

@@ -72,6 +72,10 @@ final class Execution: @unchecked Sendable {
         var rowsAreCommitted = false
         /// Whether the current wait covers everything that the snapshot of the open transaction shows.
         var awaitsSnapshot = false
+        /// Whether the response does not wait for earlier transactions, and whether it waits for those that earlier
+        /// responses have shown.
+        var isEarly = false
+        var confirmsEarlyResponses = false
         /// Whether this slice has called ``Database/beginWrite(_:)``.
         var isWriting = false
         /// Whether a statement was committed since the last receipt.
@@ -94,6 +98,8 @@ final class Execution: @unchecked Sendable {
     var script: Script
     /// The statements after the current one.
     var rest: Script
+    /// The statements of an atomic batch, until it has ended. Each one is a script of its own.
+    var batch: AtomicBatch?
     var run = Run()
     /// Whether a transaction was open before the current statement ran.
     var wasInTransaction = false
@@ -114,7 +120,11 @@ final class Execution: @unchecked Sendable {
         self.context = context
         self.replacement = replacement
         self.sink = sink
-        self.script = try Script(kind, bytes, encoding, revision: revision)
+        let batch = context.isBatch ? try AtomicBatch(bytes) : nil
+        self.batch = batch
+        let statement = batch == nil ? bytes : UnsafeRawBufferPointer(start: nil, count: 0)
+        self.script =
+            if let first = batch?.script { first } else { try Script(kind, statement, encoding, revision: revision) }
         self.rest = self.script
     }
 
@@ -123,7 +133,7 @@ final class Execution: @unchecked Sendable {
     var firstSlice: JobKind {
         switch self.kind {
         case .exec, .execSQL, .prepare: .preparation
-        default: .query
+        default: self.context.isBatch ? .preparation : .query
         }
     }
 }

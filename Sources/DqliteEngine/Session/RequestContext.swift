@@ -19,6 +19,10 @@ package struct RequestContext: Hashable, Sendable {
     package var awaitsChange = false
     /// Whether a result contains the declared types of its columns.
     package var wantsDeclaredTypes = false
+    /// Whether the body of a QuerySQL request is that of an AtomicBatchRequest.
+    package var isBatch = false
+    /// Whether the response need not wait for earlier transactions while the session holds the write lock.
+    package var acceptsEarlyResponse = false
     /// The ID of an exactly-once write, or `nil` for other requests.
     package var write: WriteID?
     /// If set, the request runs nothing, and returns the response of ``write``, which was sent after this entry was
@@ -39,7 +43,7 @@ package struct RequestContext: Hashable, Sendable {
         }
         self.minimumIndex = LogIndex(header.minimumCommitIndex)
         (self.holdsSnapshot, self.awaitsChange) = (header.holdsSnapshot, header.awaitsChange)
-        self.wantsDeclaredTypes = header.wantsDeclaredTypes
+        (self.wantsDeclaredTypes, self.acceptsEarlyResponse) = (header.wantsDeclaredTypes, header.acceptsEarlyResponse)
         guard header.exactlyOnceSession != 0 else { return }
         self.write = WriteID(session: header.exactlyOnceSession, sequence: header.exactlyOnceSequence)
         if header.resolveAfter != 0 { self.resolvesAfter = LogIndex(header.resolveAfter) }

@@ -567,14 +567,15 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
 
     /// Schedules a slice that cannot run on the current thread.
     ///
+    /// - Parameter place: Where to begin an operation, or `nil` for a pool thread.
     /// - Returns: Where to run it.
-    mutating func putBack(_ slice: Slice) -> SlicePlace {
+    mutating func putBack(_ slice: Slice, at place: SlicePlace? = nil) -> SlicePlace {
         guard case .begin(let operation) = slice else {
             self.state = .closing(isScheduled: true)
             return .ending
         }
         return self.changeRun { run in
-            run.phase = .begins(operation)
+            (run.phase, run.place) = (.begins(operation), place ?? run.place)
             return run.nextPlace
         }
     }

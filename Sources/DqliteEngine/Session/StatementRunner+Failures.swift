@@ -111,9 +111,8 @@ extension StatementRunner {
         case .awaitsWriteLock: return true
         case .ready, .rows, .committing, .replay: return false
         case .begin, .compile, .writeLock:
-            guard execution.kind == .exec || execution.kind == .execSQL || execution.context.write != nil else {
-                return false
-            }
+            let isWrite = execution.context.write != nil || execution.context.isBatch
+            guard execution.kind == .exec || execution.kind == .execSQL || isWrite else { return false }
             return self.database.state.withLock { $0.queue.holder.map { $0.owner != self.number } ?? false }
         }
     }

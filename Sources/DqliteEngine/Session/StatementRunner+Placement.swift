@@ -55,7 +55,9 @@ extension StatementRunner {
         let execution = self.running
         let kind = execution.kind
         // Exec requests nearly always write, and queries almost never do.
-        let isForOverlay = self.isPinned || kind == .exec || kind == .execSQL || execution.run.needsOverlay
+        let isForOverlay =
+            self.isPinned || kind == .exec || kind == .execSQL || execution.run.needsOverlay
+            || execution.context.isBatch
         var view = isForOverlay ? Connection.View.overlay : .committed
         guard let sql = execution.script.sql else {
             guard let prepared = self.prepared else { throw Self.unknownStatement(execution.script.statementID) }

@@ -15,6 +15,7 @@ extension StatementRunner {
                 if execution.kind == .finalize { return .finished(try self.finalize(execution.script.statementID)) }
                 try self.checkTransaction()
                 try self.checkAbort()
+                try self.checkWriteSession()
                 // Reset the rowid, so that a request cannot see the rowid of an earlier request on the same connection.
                 if self.isStateless {
                     self.lastInsertRowID = Connection.noRowID
@@ -22,6 +23,7 @@ extension StatementRunner {
                         sqlite3_set_last_insert_rowid(overlay.connection.handle, Connection.noRowID)
                     }
                 }
+                if execution.batch?.position == 0 { return self.endBatch() }
                 execution.stage = .compile
             case .compile:
                 self.stopFlag.takeTurns()
@@ -47,15 +49,23 @@ extension StatementRunner {
             case .ready:
                 if let place = self.place(from: thread) { return .moves(place) }
                 if self.holdsWriteLock { try self.beginWrite() }
+                let (statement, connection) = self.current
+                let isInBatch = execution.context.isBatch
+                if isInBatch { try self.beginInBatch(statement, on: connection) }
                 try self.bind()
-                if execution.kind == .query || execution.kind == .querySQL {
+                if isInBatch ? execution.run.held != nil : execution.kind == .query || execution.kind == .querySQL {
                     execution.stage = .rows
-                    return try self.streamRows(at: thread)
+                    if let end = try self.streamRows(at: thread) { return end }
+                    continue
                 }
                 guard try self.runToEnd() else {
                     return try self.compileAndRunAgain(at: thread)
                 }
                 try self.endStatement()
+                if isInBatch {
+                    if let end = try self.endInBatch(statement, on: connection) { return end }
+                    continue
+                }
                 // After the last statement, return without checking the stop flag, because the request has already
                 // succeeded.
                 guard let sql = execution.script.sql, execution.rest.offset < sql.count else {
@@ -66,7 +76,7 @@ extension StatementRunner {
                 execution.run = Execution.Run(view: execution.run.view)
                 execution.stage = .compile
             case .rows:
-                return try self.streamRows(at: thread)
+                if let end = try self.streamRows(at: thread) { return end }
             case .committing, .replay:
                 preconditionFailure("the statements have already ended")
             }
@@ -93,7 +103,7 @@ extension StatementRunner {
     }
 
     /// The result of Exec and ExecSQL. In a stateless session, it covers only this request.
-    private var result: ResultResponse {
+    var result: ResultResponse {
         var result =
             self.overlay?.connection.result
             ?? ResultResponse(lastInsertRowID: self.lastInsertRowID, rowsAffected: UInt64(max(0, self.counts.latest)))
@@ -116,19 +126,20 @@ extension StatementRunner {
     private func acquireWriteLock() throws(EngineError) -> WriterQueue.Ticket? {
         let execution = self.running
         let statement = self.current.statement
-        execution.wasInTransaction = self.isInTransaction
+        if !execution.context.isBatch { execution.wasInTransaction = self.isInTransaction }
         // A client can lose its right while its transaction is open.
         let commits = self.holdsWriteLock && statement.traits.contains(.mayCommit)
         if let denial = execution.context.writeDenial, commits || statement.traits.contains(.writes) {
             throw EngineError(code: FailureCode.notAuthorized, message: denial)
         }
-        guard statement.traits.contains(.writes) else { return nil }
+        let isForBatch = self.batchNeedsWriteLock
+        guard statement.traits.contains(.writes) || isForBatch else { return nil }
         if self.mode == .readOnly {
             throw EngineError(
                 code: FailureCode.readOnly,
                 message: "attempt to write a readonly database: it was opened with mode=ro")
         }
-        if statement.traits.contains(.isTemporary) { return nil }
+        if statement.traits.contains(.isTemporary), !isForBatch { return nil }
         if !self.holdsWriteLock {
             // An import may restore a backup of a database that already had such a name.
             if !self.database.exists, execution.replacement == nil { try DatabaseName.checkNew(self.database.name) }
@@ -192,14 +203,15 @@ extension StatementRunner {
             execution.run.earlierTransaction = self.overlay?.newestTransaction
         }
         // Use a savepoint, so that only this statement is undone if its rows cannot be delivered.
-        if traits.contains(.writes), statement.columnCount > 0, !traits.contains(.isPragma), !connection.isInAutocommit
+        if traits.contains(.writes), statement.columnCount > 0, !traits.contains(.isPragma), !connection.isInAutocommit,
+            !execution.context.isBatch
         {
             try connection.execute("SAVEPOINT \(Self.savepoint)")
             execution.run.hasSavepoint = true
         }
         // Examine a write before it runs, because EXPLAIN resets the number of changed rows.
         if connection.view == .overlay, self.configuration.runsShortReadsOnCaller, traits.contains(.changesRows),
-            !connection.isInAutocommit, !statement.isLong
+            !connection.isInAutocommit, !statement.isLong, !execution.context.isBatch
         {
             statement.examine(on: connection)
         }
@@ -262,7 +274,7 @@ extension StatementRunner {
 
     /// Records that the current statement was committed. Call this while the session still holds the write lock,
     /// because the newest transaction is then this one.
-    private func noteCommit() {
+    func noteCommit() {
         let execution = self.running
         execution.effects.hasCommitted = true
         execution.effects.needsReceipt = true
@@ -314,7 +326,9 @@ extension StatementRunner {
     }
 
     /// Sends the rows of Query or QuerySQL. After a wait, continues where it stopped.
-    private func streamRows(at thread: SliceThread) throws(EngineError) -> SliceEnd {
+    ///
+    /// - Returns: `nil` if the next statement of a batch follows.
+    private func streamRows(at thread: SliceThread) throws(EngineError) -> SliceEnd? {
         let execution = self.running
         let (statement, connection) = self.current
         if !execution.run.hasEnded, let place = self.place(from: thread) { return .moves(place) }
@@ -329,14 +343,16 @@ extension StatementRunner {
             try self.endStatement()
             return try self.streamRows(at: thread)
         case .done:
+            if execution.context.isBatch { return try self.endInBatch(statement, on: connection) }
             guard let held = execution.run.held else { return .finished(.rows) }
             held.end()
             return .finished(.heldRows(held))
         case .paused(let resumes):
             guard execution.run.held == nil else {
+                let owner = execution.context.isBatch ? "a batch" : "a writing statement"
                 throw EngineError(
                     code: FailureCode.tooBig,
-                    message: "the rows of a writing statement are held until it is committed, and may have at most "
+                    message: "the rows of \(owner) are held until it is committed, and may have at most "
                         + "\(self.configuration.maximumHeldResult) bytes, or less if all sessions together use too "
                         + "much memory; return fewer rows")
             }
@@ -365,7 +381,8 @@ extension StatementRunner {
 
     /// Encodes rows, and passes them to the receiver.
     private func passRows(of statement: Statement) -> RowStream.End {
-        let (parts, receiver, partSize) = (self.running.run.parts, self.receiver, self.configuration.partSize)
+        let (parts, receiver) = (self.running.run.parts, self.receiver)
+        let partSize = self.running.context.isBatch ? .max : self.configuration.partSize
         switch self.encoding {
         case .dqlite:
             let output = EncodedRows<DqliteRowsEncoder>(parts, receiver, self.resumes, partSize: partSize)

@@ -52,6 +52,8 @@ final class StatementRunner: @unchecked Sendable {
     /// The error for a transaction, or for TEMP objects and settings, that the session has lost between requests. The
     /// next request reports it.
     var abort: EngineError?
+    /// The newest transaction that an early response may have shown, until another response has waited for it.
+    var shownEarly: OverlayTransaction?
     var execution: Execution?
 
     init(
@@ -177,19 +179,17 @@ final class StatementRunner: @unchecked Sendable {
         let reason = self.stopFlag.take()
         if case .failure(var error) = response {
             self.abandonStatement(execution)
-            if self.hasCommittedDespiteFailure() {
-                error.outcome = .committed
-                response = .failure(error)
-            }
+            if self.hasCommittedDespiteFailure() { error.outcome = .committed }
             if case .awaitsWriteLock = execution.stage {
                 self.database.releaseWriteLock(self.number)
                 if let statement = execution.run.statement { self.overlay?.connection.resetChanges(of: statement) }
             }
+            self.abandonBatch(after: &error, isOfStatement: reason == nil && voidReason == nil)
             if let reason, self.rollsBack(reason) { self.overlay?.connection.rollBack() }
             if let voidReason, execution.effects.sawOverlay {
                 error = voidReason.error(outcome: execution.effects.hasCommitted ? .unknown : .notCommitted)
-                response = .failure(error)
             }
+            response = .failure(error)
             if execution.wasInTransaction, !self.isInTransaction || voidReason != nil {
                 self.transactionEnd = error.message
             }
@@ -209,7 +209,7 @@ final class StatementRunner: @unchecked Sendable {
         if voidReason != nil, execution.effects.sawOverlay, case .failure = response { self.abort = nil }
         switch gate {
         case .none:
-            guard self.needsProof(response, execution) else { return self.finish(response) }
+            guard !execution.effects.isEarly, self.needsProof(response, execution) else { return self.finish(response) }
             self.execution?.stage = .committing(response)
             return .awaitsLeadership
         case .commit(let transaction):
@@ -224,70 +224,6 @@ final class StatementRunner: @unchecked Sendable {
         }
     }
 
-    private enum Gate {
-        case none
-        case commit(OverlayTransaction)
-        case void
-    }
-
-    /// Returns the condition for sending the response: none, or a transaction that must be applied first. Returns
-    /// `.void` if the overlay was discarded and the request must therefore fail.
-    private func gate(of execution: Execution, isFailure: Bool) -> Gate {
-        guard execution.effects.sawOverlay, let overlay = self.overlay else { return .none }
-        #if PlantedDefects
-            if self.configuration.defects.contains(.respondsBeforeCommit) { return .none }
-        #endif
-        if self.overlayIsVoid { return isFailure ? .none : .void }
-        if execution.effects.rowsAreCommitted { return .none }
-        // A transaction sees only its snapshot and its own changes.
-        if overlay.snapshotIsCommitted, execution.wasInTransaction, !execution.effects.hasCommitted { return .none }
-        guard let transaction = overlay.newestTransaction else { return isFailure ? .none : .void }
-        execution.effects.awaitsSnapshot = self.isInTransaction && overlay.connection.hasSnapshot
-        return .commit(transaction)
-    }
-
-    /// Returns the condition for sending rows of the snapshot that was just opened: none, a commit, or proof that this
-    /// node is still the leader. Later calls return `.none`.
-    func takeRowGate() -> RowStream.Gate {
-        guard let execution, execution.run.held == nil, !execution.effects.rowsAreCommitted else { return .none }
-        self.execution?.effects.rowsAreCommitted = true
-        if execution.effects.sawOverlay, let overlay = self.overlay,
-            !(overlay.snapshotIsCommitted && execution.wasInTransaction), let transaction = overlay.newestTransaction
-        {
-            guard self.database.isApplied(transaction.sequence) else {
-                execution.effects.awaitsSnapshot = self.isInTransaction
-                return .commit(transaction)
-            }
-            if self.isInTransaction { self.overlay?.snapshotIsCommitted = true }
-        }
-        return self.isCurrent(execution) ? .none : .leadership
-    }
-
-    /// Returns `true` if this node's data is recent enough, because this node is certainly the leader or the request
-    /// accepts older data.
-    private func isCurrent(_ execution: Execution) -> Bool {
-        execution.context.isCurrent || self.database.parts.replicator.holdsLease
-    }
-
-    /// Returns `true` if the response shows data that is not known to be recent enough.
-    private func needsProof(_ response: Execution.Response, _ execution: Execution) -> Bool {
-        switch response {
-        case .statement, .empty: return false
-        // An error can show old data, too: a table may exist by now, and a constraint may no longer be violated.
-        case .failure(let error): return [1, 19].contains(error.code & 0xff) && !self.isCurrent(execution)
-        case .result, .rows, .heldRows: return !execution.effects.rowsAreCommitted && !self.isCurrent(execution)
-        }
-    }
-
-    /// Records that a wait for a commit has ended. If it covered everything that the open transaction sees, the
-    /// transaction need not wait again.
-    func noteCommittedSnapshot() {
-        if self.execution?.effects.awaitsSnapshot ?? false, self.isInTransaction, !self.overlayIsVoid {
-            self.overlay?.snapshotIsCommitted = true
-        }
-        self.execution?.effects.awaitsSnapshot = false
-    }
-
     /// Ends an operation that has waited for its commit. Replaces the response with an error if the changes were
     /// dropped, if their outcome is unknown, or if the operation was stopped during the wait.
     private func finishCommitting(_ response: Execution.Response, _ outcome: CommitOutcome?) -> SliceEnd {
@@ -295,6 +231,7 @@ final class StatementRunner: @unchecked Sendable {
         switch outcome {
         case .committed:
             self.noteCommittedSnapshot()
+            if self.running.effects.confirmsEarlyResponses { self.shownEarly = nil }
             return self.finish(response)
         case .dropped(let loss):
             // The newest changes that the response shows were dropped, but an earlier commit of the request may have
@@ -323,7 +260,8 @@ final class StatementRunner: @unchecked Sendable {
     private func finish(_ response: Execution.Response) -> SliceEnd {
         if case .heldRows(let held) = response {
             self.execution?.stage = .replay(held, 0)
-            return .moves(.pool(.query))
+            // A switch of threads would cost more than the copy.
+            return held.size <= SessionMemory.harmless ? self.replay(held, from: 0) : .moves(.pool(.query))
         }
         return .finished(response)
     }
@@ -336,8 +274,11 @@ final class StatementRunner: @unchecked Sendable {
             if self.stopFlag.isSet {
                 var error = EngineError(self.stopFlag.reason ?? .interrupted)
                 error.code = FailureCode.interrupted
-                error.message += "; the statement had finished and is committed"
-                error.outcome = .committed
+                // Only the rows of a batch are held in an open transaction.
+                let isOpen = self.isInTransaction
+                error.message +=
+                    "; the statement had finished and is \(isOpen ? "part of the transaction" : "committed")"
+                error.outcome = isOpen ? .unspecified : .committed
                 return .finished(.failure(error))
             }
             let resumes = self.resumes.value

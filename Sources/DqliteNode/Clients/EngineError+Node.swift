@@ -44,7 +44,7 @@ extension EngineError {
     /// The error as a response to a client.
     package var response: Response.AnyBody {
         var failure = FailureResponse(code: self.code, message: self.message, outcome: self.outcome)
-        failure.awaitedWriteLock = self.awaitedWriteLock
+        (failure.awaitedWriteLock, failure.failedStatement) = (self.awaitedWriteLock, UInt64(self.failedStatement))
         failure.unknownRequest = self == .unknownRequest
         return .failure(failure)
     }

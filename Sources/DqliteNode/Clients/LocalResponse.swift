@@ -72,7 +72,7 @@ extension NodeState {
             }
         // The connection itself handles these requests, or passes them to the engine.
         case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .cancel, .grant, .closeSession, .batch,
-            .resolve, .resolveRows, .awaitChange:
+            .resolve, .resolveRows, .awaitChange, .atomicBatch:
             return .now(EngineError.unknownRequest.response)
         }
     }

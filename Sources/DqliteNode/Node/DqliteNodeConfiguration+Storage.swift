@@ -21,6 +21,7 @@ extension DqliteNodeConfiguration {
         engine.maximumStatementDuration = self.storage.maximumStatementDuration
         engine.maximumTransactionDuration = self.storage.maximumTransactionDuration
         engine.transactionIdleLimit = self.storage.transactionIdleLimit
+        engine.respondsEarly = self.storage.earlyResponses
         engine.softMemoryLimit = self.storage.softMemoryLimit
         engine.hardMemoryLimit = self.storage.hardMemoryLimit
         engine.maximumStatementMemory = self.storage.maximumStatementMemory
@@ -52,7 +53,7 @@ extension DqliteNodeConfiguration {
         settings.heartbeatTicks = 2
         settings.electionTicks = Int((self.consensus.electionTimeout / settings.tickInterval).rounded(.up))
         settings.catchUpTicks = Int((Duration.seconds(50) / settings.tickInterval).rounded(.up))
-        settings.pacesCatchUp = true
+        (settings.pacesCatchUp, settings.shortensPromises) = (true, true)
         settings.leases = self.consensus.leases
         settings.maximumEntrySize = min(self.log.maximumBatchSize, Int(Int32.max))
         return settings

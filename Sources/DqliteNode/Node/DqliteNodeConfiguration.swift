@@ -150,7 +150,9 @@ public struct DqliteNodeConfiguration: Sendable {
     ///
     /// A follower starts an election if it receives nothing from the leader for a random time between
     /// ``electionTimeout`` and twice that. With the defaults, a new leader takes over about one second after the old
-    /// one fails. A pause of half a second, as on an overloaded machine, does not cost the leader its leadership.
+    /// one falls silent. A pause of half a second, as on an overloaded machine, causes no election.
+    /// If the leader refuses connections, because its process has ended, the election begins after about
+    /// ``heartbeatInterval``.
     public struct Consensus: Sendable, Hashable {
         /// The time between two heartbeats of a leader, at least 10 ms.
         public var heartbeatInterval = Duration.milliseconds(100)
@@ -272,6 +274,10 @@ public struct DqliteNodeConfiguration: Sendable {
         /// How long an open transaction may be idle before it is rolled back. Its next request then fails with
         /// SQLITE_ABORT_ROLLBACK (516).
         public var transactionIdleLimit = Duration.seconds(60)
+        /// Whether the transactions of clients with the dqlite encoding, such as go-dqlite, share their commits. Once
+        /// such a transaction holds the write lock, its statements can return data that is not committed yet. COMMIT
+        /// and ROLLBACK wait for that data, and fail if it is lost.
+        public var earlyResponses = false
         /// The size of a database's pages in memory, in bytes, above which the node drops pages that are also in the
         /// database file. Readers then read these pages from the file. The value must not exceed ``hardMemoryLimit``.
         /// The default is 48 MiB.

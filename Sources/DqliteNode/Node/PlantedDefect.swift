@@ -13,7 +13,8 @@
     /// A defect that tests plant in a whole process, with the variable `DQLITE_PLANTED_DEFECT`.
     enum PlantedDefect: String {
         case skipsVerification, keepsPagesBeyondSize, omitsDeletedDatabases, hidesDamageFromObservers, reservesNoSpace
-        case acknowledgesBeforeDurable, removesAnyVote, leadsWithoutApplying
+        case acknowledgesBeforeDurable, removesAnyVote, leadsWithoutApplying, suspicionEndsPromise
+        case confirmsEarlyResponses
         /// A node in repair forgets to which cluster its old files belong (rule 45).
         case formsDuringRepair
 
@@ -29,6 +30,7 @@
             case .omitsDeletedDatabases: .omitsDeletedDatabases
             case .hidesDamageFromObservers: .hidesDamageFromObservers
             case .reservesNoSpace: .reservesNoSpace
+            case .confirmsEarlyResponses: .confirmsEarlyResponses
             default: []
             }
         }
@@ -38,6 +40,7 @@
             case .acknowledgesBeforeDurable: .acknowledgesBeforeDurable
             case .removesAnyVote: .removesAnyVote
             case .leadsWithoutApplying: .leadsWithoutApplying
+            case .suspicionEndsPromise: .suspicionEndsPromise
             default: []
             }
         }

@@ -66,7 +66,7 @@ package final class ClientSession: Sendable {
         }
         let isPlain =
             !context.requiresTransaction && context.write == nil && !context.wantsDeclaredTypes
-            && !context.holdsSnapshot
+            && !context.holdsSnapshot && !context.isBatch
         if isPlain, immediately(self.storage) { return true }
         // The engine checks that this node is still the leader after it has opened a read's snapshot (rule 28).
         self.storage.run(kind, revision: revision, request: RequestBody(buffer: body), context: context, sink: sink)

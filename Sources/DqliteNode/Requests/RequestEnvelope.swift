@@ -11,12 +11,15 @@ package struct RequestEnvelope: Sendable {
     package var body: ByteBuffer
     /// Whether the request was an AwaitChangeRequest. The engine ends it with a result, but its response is empty.
     package private(set) var omitsResult = false
+    /// Whether the request was an AtomicBatchRequest, which the engine runs as a query.
+    private(set) var isBatch = false
 
     package init(header: RequestHeader, body: ByteBuffer) {
         (self.header, self.body) = (header, body)
+        if header.anyKind == .atomicBatch { (self.header.anyKind, self.isBatch) = (.querySQL, true) }
         // A request that cannot be decoded stays as it is, and fails when it runs.
-        guard header.kind == nil, header.anyKind?.message.needsDatabase == true, let request = try? self.decodedBody(),
-            self.header.becomeStatement(for: request)
+        guard self.header.kind == nil, header.anyKind?.message.needsDatabase == true,
+            let request = try? self.decodedBody(), self.header.becomeStatement(for: request)
         else { return }
         (self.body, self.omitsResult) = (ByteBuffer(), header.anyKind == .awaitChange)
     }
@@ -56,7 +59,7 @@ package struct RequestEnvelope: Sendable {
     /// Whether the request is likely to need the write lock. Queries rarely do, unless they are marked as writes.
     var isWrite: Bool {
         self.header.resolveAfter == 0
-            && (self.kind == .exec || self.kind == .execSQL || self.header.exactlyOnceSession != 0)
+            && (self.kind == .exec || self.kind == .execSQL || self.isBatch || self.header.exactlyOnceSession != 0)
     }
 
     /// The time limit, or `nil` if there is none.
@@ -88,10 +91,10 @@ package struct RequestEnvelope: Sendable {
         {
             return "an exactly-once write must be a statement, with both exactly_once_session and exactly_once_sequence"
         }
-        if !self.header.database.isEmpty, self.sessionID != 0 || self.kind?.message.needsDatabase != true {
-            return "only a statement in session 0 can name its database"
+        if !self.header.database.isEmpty, self.kind?.message.needsDatabase != true {
+            return "only a statement can name its database"
         }
-        if self.kind == .batch { return "this node does not support batches yet" }
+        if self.kind == .batch { return "this node does not support BatchRequest; use AtomicBatchRequest" }
         return nil
     }
 

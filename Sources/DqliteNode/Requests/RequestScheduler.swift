@@ -30,7 +30,10 @@ package struct RequestScheduler {
 
         /// Returns the settings for the engine, with the time that is left.
         package func context(at now: NIODeadline) -> RequestContext {
-            RequestContext(self.envelope.header, timeout: self.deadline.map { max(Duration($0 - now), .zero) })
+            let timeout = self.deadline.map { max(Duration($0 - now), .zero) }
+            var context = RequestContext(self.envelope.header, timeout: timeout)
+            context.isBatch = self.envelope.isBatch
+            return context
         }
 
         /// The time from which the metrics count the request. A wait for a change is no latency.

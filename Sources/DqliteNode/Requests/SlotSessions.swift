@@ -28,10 +28,11 @@ package struct SlotSessions<Sink: SessionSink>: Sendable {
         for envelope: RequestEnvelope, in slot: Slot, make: (ClientSession, Slot) -> Sink
     ) throws(EngineError) -> Sink {
         let name = envelope.header.database.isEmpty ? self.database : envelope.header.database
-        if let sink = self.sinks[slot], envelope.sessionID != 0 || sink.session.database.hasSameBytes(as: name ?? ""),
-            sink.session.claim()
-        {
-            return sink
+        if let sink = self.sinks[slot] {
+            let keepsDatabase = envelope.sessionID != 0 && envelope.header.database.isEmpty
+            let isSame = keepsDatabase || sink.session.database.hasSameBytes(as: name ?? "")
+            if isSame, sink.session.claim() { return sink }
+            guard envelope.sessionID == 0 else { throw .databaseIsOpen }
         }
         let sink = make(try self.openSession(name, envelope), slot)
         _ = sink.session.claim()

@@ -175,6 +175,13 @@ extension Setting {
             property: "storage.transactionIdleLimit",
             help: "The time without a request after which an open transaction is rolled back."),
         Setting(
+            "early-responses", .yesOrNo, \.node.storage.earlyResponses, property: "storage.earlyResponses",
+            form: .toggle,
+            help: """
+                Whether the transactions of go-dqlite share their commits. Their statements can then return data that \
+                is not committed until their COMMIT or ROLLBACK has succeeded.
+                """),
+        Setting(
             "maximum-transaction-size", .size.from(64 << 10, to: EngineConfiguration.largestTransaction),
             \.node.storage.maximumTransactionSize,
             property: "storage.maximumTransactionSize",

@@ -17,7 +17,7 @@ struct ProtobufHandlerTests {
         var response = DatabaseResponse()
         (response.heartbeatIntervalMilliseconds, response.sharesConnections) = (500, true)
         (response.servesLocalReads, response.features) = (
-            true, [.sharedConnections, .localReads, .resolve, .awaitChange]
+            true, [.sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions]
         )
         return .database(response)
     }

@@ -70,6 +70,11 @@
             case .resolve: [(ResolveRequest(session: 1, sequence: 1), .writer)]
             case .resolveRows: [(ResolveRowsRequest(write: ResolveRequest(session: 1, sequence: 1)), .writer)]
             case .awaitChange: [(AwaitChangeRequest(), .reader)]
+            case .atomicBatch:
+                [
+                    (AtomicBatchRequest(statements: [.init(sql: select)]), .reader),
+                    (AtomicBatchRequest(statements: [.init(sql: select), .init(sql: insert)]), .writer),
+                ]
             case .add: [(AddRequest(serverID: 1, address: "127.0.0.1:1"), .administrator)]
             case .assign: [(AssignRequest(serverID: 9, role: .standby), .administrator)]
             case .remove: [(RemoveRequest(serverID: 9), .administrator)]

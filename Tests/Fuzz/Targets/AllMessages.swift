@@ -116,4 +116,6 @@ public let allMessages: [any WireMessage.Type] = [
     ListDatabasesResponse.self,
     RaiseVersionResponse.self,
     FetchDatabase.self,
+    AtomicBatchRequest.self,
+    BatchStatement.self,
 ]

@@ -340,4 +340,10 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("FetchDatabase", Dqlite_FetchDatabase.self) {
         UnsafeMutableRawPointer(dqlite__fetch_database__unpack(nil, $0, $1))
     },
+    OracleMessage("AtomicBatchRequest", Dqlite_AtomicBatchRequest.self) {
+        UnsafeMutableRawPointer(dqlite__atomic_batch_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("BatchStatement", Dqlite_BatchStatement.self) {
+        UnsafeMutableRawPointer(dqlite__batch_statement__unpack(nil, $0, $1))
+    },
 ]

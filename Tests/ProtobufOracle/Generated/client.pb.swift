@@ -112,6 +112,8 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
   case localReads // = 2
   case resolve // = 3
   case awaitChange // = 4
+  case atomicBatch // = 5
+  case namedSessions // = 6
   case UNRECOGNIZED(Int)
 
   public init() {
@@ -125,6 +127,8 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 2: self = .localReads
     case 3: self = .resolve
     case 4: self = .awaitChange
+    case 5: self = .atomicBatch
+    case 6: self = .namedSessions
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -136,6 +140,8 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .localReads: return 2
     case .resolve: return 3
     case .awaitChange: return 4
+    case .atomicBatch: return 5
+    case .namedSessions: return 6
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -147,6 +153,8 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     .localReads,
     .resolve,
     .awaitChange,
+    .atomicBatch,
+    .namedSessions,
   ]
 
 }
@@ -277,6 +285,43 @@ public nonisolated struct Dqlite_ExecSQLRequest: Sendable {
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+}
+
+public nonisolated struct Dqlite_AtomicBatchRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var statements: [Dqlite_BatchStatement] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_BatchStatement: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var sql: String = String()
+
+  public var parameters: [Dqlite_Value] = []
+
+  public var requiredChanges: UInt64 {
+    get {_requiredChanges ?? 0}
+    set {_requiredChanges = newValue}
+  }
+  /// Returns true if `requiredChanges` has been explicitly set.
+  public var hasRequiredChanges: Bool {self._requiredChanges != nil}
+  /// Clears the value of `requiredChanges`. Subsequent reads from it will return its default value.
+  public mutating func clearRequiredChanges() {self._requiredChanges = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _requiredChanges: UInt64? = nil
 }
 
 public nonisolated struct Dqlite_QuerySQLRequest: Sendable {
@@ -603,6 +648,8 @@ public nonisolated struct Dqlite_FailureResponse: Sendable {
   public var awaitedWriteLock: Bool = false
 
   public var unknownRequest: Bool = false
+
+  public var failedStatement: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1101,7 +1148,7 @@ nonisolated extension Dqlite_WriteOutcome: SwiftProtobuf._ProtoNameProviding {
 }
 
 nonisolated extension Dqlite_Feature: SwiftProtobuf._ProtoNameProviding {
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0")
 }
 
 nonisolated extension Dqlite_LeaderRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -1419,6 +1466,80 @@ nonisolated extension Dqlite_ExecSQLRequest: SwiftProtobuf.Message, SwiftProtobu
     if lhs.databaseID != rhs.databaseID {return false}
     if lhs.sql != rhs.sql {return false}
     if lhs.parameters != rhs.parameters {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_AtomicBatchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".AtomicBatchRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}statements\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.statements) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.statements.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.statements, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_AtomicBatchRequest, rhs: Dqlite_AtomicBatchRequest) -> Bool {
+    if lhs.statements != rhs.statements {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_BatchStatement: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".BatchStatement"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\u{2}sql\0\u{1}parameters\0\u{3}required_changes\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 2: try { try decoder.decodeSingularStringField(value: &self.sql) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.parameters) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self._requiredChanges) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.sql.isEmpty {
+      try visitor.visitSingularStringField(value: self.sql, fieldNumber: 2)
+    }
+    if !self.parameters.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.parameters, fieldNumber: 3)
+    }
+    try { if let v = self._requiredChanges {
+      try visitor.visitSingularUInt64Field(value: v, fieldNumber: 4)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_BatchStatement, rhs: Dqlite_BatchStatement) -> Bool {
+    if lhs.sql != rhs.sql {return false}
+    if lhs.parameters != rhs.parameters {return false}
+    if lhs._requiredChanges != rhs._requiredChanges {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2135,7 +2256,7 @@ nonisolated extension Dqlite_WeightRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FailureResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2149,6 +2270,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
       case 4: try { try decoder.decodeSingularStringField(value: &self.leaderAddress) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.awaitedWriteLock) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.unknownRequest) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.failedStatement) }()
       default: break
       }
     }
@@ -2173,6 +2295,9 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if self.unknownRequest != false {
       try visitor.visitSingularBoolField(value: self.unknownRequest, fieldNumber: 6)
     }
+    if self.failedStatement != 0 {
+      try visitor.visitSingularUInt64Field(value: self.failedStatement, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2183,6 +2308,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if lhs.leaderAddress != rhs.leaderAddress {return false}
     if lhs.awaitedWriteLock != rhs.awaitedWriteLock {return false}
     if lhs.unknownRequest != rhs.unknownRequest {return false}
+    if lhs.failedStatement != rhs.failedStatement {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -157,6 +157,11 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._awaitsChange = newValue}
   }
 
+  public var acceptsEarlyResponse: Bool {
+    get {_storage._acceptsEarlyResponse}
+    set {_uniqueStorage()._acceptsEarlyResponse = newValue}
+  }
+
   public var body: OneOf_Body? {
     get {return _storage._body}
     set {_uniqueStorage()._body = newValue}
@@ -426,6 +431,14 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._body = .awaitChange(newValue)}
   }
 
+  public var atomicBatch: Dqlite_AtomicBatchRequest {
+    get {
+      if case .atomicBatch(let v)? = _storage._body {return v}
+      return Dqlite_AtomicBatchRequest()
+    }
+    set {_uniqueStorage()._body = .atomicBatch(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -462,6 +475,7 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     case resolve(Dqlite_ResolveRequest)
     case resolveRows(Dqlite_ResolveRowsRequest)
     case awaitChange(Dqlite_AwaitChangeRequest)
+    case atomicBatch(Dqlite_AtomicBatchRequest)
 
   }
 
@@ -774,7 +788,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{4}t\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{4}s\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{c}U\u{4}\u{17}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -795,6 +809,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _wantsCommitIndex: Bool = false
     var _holdsSnapshot: Bool = false
     var _awaitsChange: Bool = false
+    var _acceptsEarlyResponse: Bool = false
     var _body: Dqlite_Request.OneOf_Body?
 
       // This property is used as the initial default value for new instances of the type.
@@ -824,6 +839,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _wantsCommitIndex = source._wantsCommitIndex
       _holdsSnapshot = source._holdsSnapshot
       _awaitsChange = source._awaitsChange
+      _acceptsEarlyResponse = source._acceptsEarlyResponse
       _body = source._body
     }
   }
@@ -1285,11 +1301,25 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._body = .awaitChange(v)
           }
         }()
+        case 309: try {
+          var v: Dqlite_AtomicBatchRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .atomicBatch(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .atomicBatch(v)
+          }
+        }()
         case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
         case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
         case 1002: try { try decoder.decodeSingularBoolField(value: &_storage._wantsCommitIndex) }()
         case 1003: try { try decoder.decodeSingularBoolField(value: &_storage._holdsSnapshot) }()
         case 1004: try { try decoder.decodeSingularBoolField(value: &_storage._awaitsChange) }()
+        case 1005: try { try decoder.decodeSingularBoolField(value: &_storage._acceptsEarlyResponse) }()
         default: break
         }
       }
@@ -1480,6 +1510,10 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         guard case .awaitChange(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 308)
       }()
+      case .atomicBatch?: try {
+        guard case .atomicBatch(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 309)
+      }()
       default: break
       }
       if _storage._sendsHeartbeats != false {
@@ -1496,6 +1530,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       }
       if _storage._awaitsChange != false {
         try visitor.visitSingularBoolField(value: _storage._awaitsChange, fieldNumber: 1004)
+      }
+      if _storage._acceptsEarlyResponse != false {
+        try visitor.visitSingularBoolField(value: _storage._acceptsEarlyResponse, fieldNumber: 1005)
       }
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -1524,6 +1561,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._wantsCommitIndex != rhs_storage._wantsCommitIndex {return false}
         if _storage._holdsSnapshot != rhs_storage._holdsSnapshot {return false}
         if _storage._awaitsChange != rhs_storage._awaitsChange {return false}
+        if _storage._acceptsEarlyResponse != rhs_storage._acceptsEarlyResponse {return false}
         if _storage._body != rhs_storage._body {return false}
         return true
       }

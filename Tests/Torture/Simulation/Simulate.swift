@@ -26,7 +26,7 @@ struct Simulate: ParsableCommand {
     /// Cases of `PlantedDefect`.
     private static let defectsOfPrograms = [
         "acknowledgesBeforeDurable", "removesAnyVote", "formsDuringRepair", "hidesDamageFromObservers",
-        "leadsWithoutApplying", "reservesNoSpace",
+        "leadsWithoutApplying", "reservesNoSpace", "confirmsEarlyResponses",
     ]
 
     /// Has the options `--seed` and `--keep`.

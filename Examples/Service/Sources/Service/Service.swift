@@ -62,7 +62,7 @@ func routes(_ database: DqliteDatabase) -> Router<BasicRequestContext> {
         let new = try await request.decode(as: Bookmark.self, context: context)
         let id = try context.parameters.require("id", as: Int.self)
         guard new.id == id else { throw HTTPError(.badRequest) }
-        try await database.withTransaction(retry: .ifNotCommitted) { transaction in
+        try await database.withTransaction(retry: .ifNotCommitted, options: .sharingCommits) { transaction in
             _ = try await transaction.deleteBookmark(id: new.id)
             try await transaction.addBookmark(id: new.id, url: new.url, created: new.created)
         }

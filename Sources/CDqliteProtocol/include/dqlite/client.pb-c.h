@@ -25,6 +25,8 @@ typedef struct Dqlite__ExecRequest Dqlite__ExecRequest;
 typedef struct Dqlite__QueryRequest Dqlite__QueryRequest;
 typedef struct Dqlite__FinalizeRequest Dqlite__FinalizeRequest;
 typedef struct Dqlite__ExecSQLRequest Dqlite__ExecSQLRequest;
+typedef struct Dqlite__AtomicBatchRequest Dqlite__AtomicBatchRequest;
+typedef struct Dqlite__BatchStatement Dqlite__BatchStatement;
 typedef struct Dqlite__QuerySQLRequest Dqlite__QuerySQLRequest;
 typedef struct Dqlite__InterruptRequest Dqlite__InterruptRequest;
 typedef struct Dqlite__ConnectRequest Dqlite__ConnectRequest;
@@ -136,7 +138,15 @@ typedef enum _Dqlite__Feature {
   /*
    * The node knows AwaitChangeRequest.
    */
-  DQLITE__FEATURE__FEATURE_AWAIT_CHANGE = 4
+  DQLITE__FEATURE__FEATURE_AWAIT_CHANGE = 4,
+  /*
+   * The node knows AtomicBatchRequest.
+   */
+  DQLITE__FEATURE__FEATURE_ATOMIC_BATCH = 5,
+  /*
+   * The node accepts the field `database` of Request in every session.
+   */
+  DQLITE__FEATURE__FEATURE_NAMED_SESSIONS = 6
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FEATURE)
 } Dqlite__Feature;
 
@@ -331,6 +341,58 @@ struct  Dqlite__ExecSQLRequest
 #define DQLITE__EXEC_SQLREQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__exec_sqlrequest__descriptor) \
     , 0, (char *)protobuf_c_empty_string, 0,NULL }
+
+
+/*
+ * Runs up to 10,000 statements in one transaction, which holds the write lock unless the client may only read. In an
+ * open transaction, they run in a savepoint. After an error, none of them has an effect.
+ * The result has one row for each statement, with three columns: the number of rows that the statement has changed, the
+ * last inserted rowid, and the statement's own rows. These are a BLOB with an encoded RowsResponse, or NULL for a
+ * statement without columns. ResolveRowsRequest returns the same result. This request requires FEATURE_ATOMIC_BATCH.
+ */
+struct  Dqlite__AtomicBatchRequest
+{
+  ProtobufCMessage base;
+  /*
+   * The statements, which run in order.
+   */
+  size_t n_statements;
+  Dqlite__BatchStatement **statements;
+};
+#define DQLITE__ATOMIC_BATCH_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__atomic_batch_request__descriptor) \
+    , 0,NULL }
+
+
+typedef enum {
+  DQLITE__BATCH_STATEMENT__OPTIONAL_REQUIRED_CHANGES__NOT_SET = 0,
+  DQLITE__BATCH_STATEMENT__OPTIONAL_REQUIRED_CHANGES_REQUIRED_CHANGES = 4
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__BATCH_STATEMENT__OPTIONAL_REQUIRED_CHANGES__CASE)
+} Dqlite__BatchStatement__OptionalRequiredChangesCase;
+
+/*
+ * A statement of an AtomicBatchRequest. `sql` and `parameters` have the same numbers as in ExecSQLRequest.
+ */
+struct  Dqlite__BatchStatement
+{
+  ProtobufCMessage base;
+  /*
+   * One statement that neither begins nor ends a transaction or a savepoint.
+   */
+  char *sql;
+  /*
+   * Parameter values, in order.
+   */
+  size_t n_parameters;
+  Dqlite__Value **parameters;
+  Dqlite__BatchStatement__OptionalRequiredChangesCase optional_required_changes_case;
+  union {
+    uint64_t required_changes;
+  };
+};
+#define DQLITE__BATCH_STATEMENT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__batch_statement__descriptor) \
+    , (char *)protobuf_c_empty_string, 0,NULL, DQLITE__BATCH_STATEMENT__OPTIONAL_REQUIRED_CHANGES__NOT_SET, {0} }
 
 
 /*
@@ -789,10 +851,14 @@ struct  Dqlite__FailureResponse
    * Whether the node does not know the request. The code is 1005 then, as for a request that it cannot decode.
    */
   protobuf_c_boolean unknown_request;
+  /*
+   * The position of the statement of an AtomicBatchRequest that has failed, from 1 on. Zero if no single one has.
+   */
+  uint64_t failed_statement;
 };
 #define DQLITE__FAILURE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__failure_response__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0 }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0 }
 
 
 /*
@@ -1597,6 +1663,44 @@ Dqlite__ExecSQLRequest *
                       const uint8_t       *data);
 void   dqlite__exec_sqlrequest__free_unpacked
                      (Dqlite__ExecSQLRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__AtomicBatchRequest methods */
+void   dqlite__atomic_batch_request__init
+                     (Dqlite__AtomicBatchRequest         *message);
+size_t dqlite__atomic_batch_request__get_packed_size
+                     (const Dqlite__AtomicBatchRequest   *message);
+size_t dqlite__atomic_batch_request__pack
+                     (const Dqlite__AtomicBatchRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__atomic_batch_request__pack_to_buffer
+                     (const Dqlite__AtomicBatchRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__AtomicBatchRequest *
+       dqlite__atomic_batch_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__atomic_batch_request__free_unpacked
+                     (Dqlite__AtomicBatchRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__BatchStatement methods */
+void   dqlite__batch_statement__init
+                     (Dqlite__BatchStatement         *message);
+size_t dqlite__batch_statement__get_packed_size
+                     (const Dqlite__BatchStatement   *message);
+size_t dqlite__batch_statement__pack
+                     (const Dqlite__BatchStatement   *message,
+                      uint8_t             *out);
+size_t dqlite__batch_statement__pack_to_buffer
+                     (const Dqlite__BatchStatement   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__BatchStatement *
+       dqlite__batch_statement__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__batch_statement__free_unpacked
+                     (Dqlite__BatchStatement *message,
                       ProtobufCAllocator *allocator);
 /* Dqlite__QuerySQLRequest methods */
 void   dqlite__query_sqlrequest__init
@@ -2463,6 +2567,12 @@ typedef void (*Dqlite__FinalizeRequest_Closure)
 typedef void (*Dqlite__ExecSQLRequest_Closure)
                  (const Dqlite__ExecSQLRequest *message,
                   void *closure_data);
+typedef void (*Dqlite__AtomicBatchRequest_Closure)
+                 (const Dqlite__AtomicBatchRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__BatchStatement_Closure)
+                 (const Dqlite__BatchStatement *message,
+                  void *closure_data);
 typedef void (*Dqlite__QuerySQLRequest_Closure)
                  (const Dqlite__QuerySQLRequest *message,
                   void *closure_data);
@@ -2613,6 +2723,8 @@ extern const ProtobufCMessageDescriptor dqlite__exec_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__query_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__finalize_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__exec_sqlrequest__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__atomic_batch_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__batch_statement__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__query_sqlrequest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__interrupt_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__connect_request__descriptor;

@@ -90,7 +90,8 @@ typedef enum {
   DQLITE__REQUEST__BODY_UPLOAD = 305,
   DQLITE__REQUEST__BODY_RESOLVE = 306,
   DQLITE__REQUEST__BODY_RESOLVE_ROWS = 307,
-  DQLITE__REQUEST__BODY_AWAIT_CHANGE = 308
+  DQLITE__REQUEST__BODY_AWAIT_CHANGE = 308,
+  DQLITE__REQUEST__BODY_ATOMIC_BATCH = 309
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__REQUEST__BODY__CASE)
 } Dqlite__Request__BodyCase;
 
@@ -150,7 +151,8 @@ struct  Dqlite__Request
    */
   protobuf_c_boolean in_transaction;
   /*
-   * For a statement in session 0: its database, if that is not the one that session 0 has opened.
+   * For a statement in session 0: its database, if that is not the one that session 0 has opened. With
+   * FEATURE_NAMED_SESSIONS, the statements of another session can name its database instead of opening it.
    */
   char *database;
   /*
@@ -184,6 +186,12 @@ struct  Dqlite__Request
    * Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
    */
   protobuf_c_boolean awaits_change;
+  /*
+   * While the session's transaction holds the write lock, the response may show earlier transactions that are not
+   * committed yet. Act on it only after a later request of the session without this field, such as COMMIT or ROLLBACK,
+   * has succeeded or failed with Failure 1.
+   */
+  protobuf_c_boolean accepts_early_response;
   Dqlite__Request__BodyCase body_case;
   union {
     /*
@@ -199,7 +207,7 @@ struct  Dqlite__Request
      */
     Dqlite__CloseSessionRequest *close_session;
     /*
-     * Reserved for running several statements in one request. Nodes respond with Failure 1 until they support it.
+     * Reserved. Nodes respond with Failure 1. Use AtomicBatchRequest.
      */
     Dqlite__BatchRequest *batch;
     Dqlite__LeaderRequest *leader;
@@ -231,11 +239,12 @@ struct  Dqlite__Request
     Dqlite__ResolveRequest *resolve;
     Dqlite__ResolveRowsRequest *resolve_rows;
     Dqlite__AwaitChangeRequest *await_change;
+    Dqlite__AtomicBatchRequest *atomic_batch;
   };
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*

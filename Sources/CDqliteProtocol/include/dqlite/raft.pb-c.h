@@ -275,7 +275,8 @@ struct  Dqlite__RoundMark
   uint64_t round;
   /*
    * For AppendEntriesResult, the time in microseconds for which the sender votes for no other node after it has
-   * received the round. The leader's lease relies on it.
+   * received the round. The leader's lease relies on it. For AppendEntries, the time that the lease needs, or zero for
+   * the receiver's election timeout.
    */
   uint64_t promise;
   /*

@@ -18,6 +18,8 @@ public struct FailureResponse: Hashable, Sendable {
     public var awaitedWriteLock: Bool = false
     /// Whether the node does not know the request. The code is 1005 then, as for a request that it cannot decode.
     public var unknownRequest: Bool = false
+    /// The position of the statement of an AtomicBatchRequest that has failed, from 1 on. Zero if no single one has.
+    public var failedStatement: UInt64 = 0
 
     @inlinable
     public init(
@@ -60,6 +62,9 @@ extension FailureResponse: DqliteMessage {
         if self.unknownRequest {
             throw WireEncodingError(.protobufOnly, field: "FailureResponse.unknownRequest")
         }
+        if self.failedStatement != 0 {
+            throw WireEncodingError(.protobufOnly, field: "FailureResponse.failedStatement")
+        }
         size &+= try dqliteTextSize(self.message, field: "FailureResponse.message")
         return size
     }
@@ -78,6 +83,7 @@ extension FailureResponse: DqliteMessage {
         self.leaderAddress = ""
         self.awaitedWriteLock = false
         self.unknownRequest = false
+        self.failedStatement = 0
     }
 
     @inlinable
@@ -87,6 +93,7 @@ extension FailureResponse: DqliteMessage {
         message.leaderAddress = ""
         message.awaitedWriteLock = false
         message.unknownRequest = false
+        message.failedStatement = 0
         return message
     }
 }
@@ -103,6 +110,7 @@ extension FailureResponse: ProtobufMessage {
         if !self.leaderAddress.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.leaderAddress.utf8.count) }
         if self.awaitedWriteLock { size &+= 2 }
         if self.unknownRequest { size &+= 2 }
+        if self.failedStatement != 0 { size &+= 1 &+ varintSize(self.failedStatement) }
         return size
     }
 
@@ -114,6 +122,7 @@ extension FailureResponse: ProtobufMessage {
         if !self.leaderAddress.isEmpty { writer.string(self.leaderAddress, key: ProtobufKey.leaderAddress) }
         if self.awaitedWriteLock { writer.varint(1, key: ProtobufKey.awaitedWriteLock) }
         if self.unknownRequest { writer.varint(1, key: ProtobufKey.unknownRequest) }
+        if self.failedStatement != 0 { writer.varint(self.failedStatement, key: ProtobufKey.failedStatement) }
     }
 
     @inlinable
@@ -128,6 +137,7 @@ extension FailureResponse: ProtobufMessage {
             case ProtobufKey.leaderAddress: self.leaderAddress = try reader.string()
             case ProtobufKey.awaitedWriteLock: self.awaitedWriteLock = try reader.varint() != 0
             case ProtobufKey.unknownRequest: self.unknownRequest = try reader.varint() != 0
+            case ProtobufKey.failedStatement: self.failedStatement = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -143,5 +153,6 @@ extension FailureResponse {
         @inlinable public static var leaderAddress: UInt32 { 34 }
         @inlinable public static var awaitedWriteLock: UInt32 { 40 }
         @inlinable public static var unknownRequest: UInt32 { 48 }
+        @inlinable public static var failedStatement: UInt32 { 56 }
     }
 }

@@ -23,6 +23,12 @@ public struct Feature: RawRepresentable, Hashable, Sendable {
 
     /// The node knows AwaitChangeRequest.
     @inlinable public static var awaitChange: Self { Self(rawValue: 4) }
+
+    /// The node knows AtomicBatchRequest.
+    @inlinable public static var atomicBatch: Self { Self(rawValue: 5) }
+
+    /// The node accepts the field `database` of Request in every session.
+    @inlinable public static var namedSessions: Self { Self(rawValue: 6) }
 }
 
 extension Feature: CustomStringConvertible {
@@ -33,6 +39,8 @@ extension Feature: CustomStringConvertible {
         case 2: "localReads"
         case 3: "resolve"
         case 4: "awaitChange"
+        case 5: "atomicBatch"
+        case 6: "namedSessions"
         default: "Feature(\(self.rawValue))"
         }
     }

@@ -16,7 +16,7 @@ public struct Request: Hashable, Sendable {
         case grant(GrantRequest)
         /// Ends a session: rolls back its transaction and releases its statements. The response is EmptyResponse.
         case closeSession(CloseSessionRequest)
-        /// Reserved for running several statements in one request. Nodes respond with Failure 1 until they support it.
+        /// Reserved. Nodes respond with Failure 1. Use AtomicBatchRequest.
         case batch(BatchRequest)
         /// Asks a node for the leader of the cluster. Every node accepts this request.
         case leader(LeaderRequest)
@@ -81,7 +81,7 @@ public struct Request: Hashable, Sendable {
         case grant(GrantRequest)
         /// Ends a session: rolls back its transaction and releases its statements. The response is EmptyResponse.
         case closeSession(CloseSessionRequest)
-        /// Reserved for running several statements in one request. Nodes respond with Failure 1 until they support it.
+        /// Reserved. Nodes respond with Failure 1. Use AtomicBatchRequest.
         case batch(BatchRequest)
         /// Asks a node for the leader of the cluster. Every node accepts this request.
         case leader(LeaderRequest)
@@ -155,6 +155,14 @@ public struct Request: Hashable, Sendable {
         /// Closes the session's snapshot, and responds when a commit may have changed what the queries have read from
         /// it. The request needs a session and READ_CONSISTENCY_STALE.
         case awaitChange(AwaitChangeRequest)
+        /// Runs up to 10,000 statements in one transaction, which holds the write lock unless the client may only read.
+        /// In an open transaction, they run in a savepoint. After an error, none of them has an effect.
+        ///
+        /// The result has one row for each statement, with three columns: the number of rows that the statement has
+        /// changed, the last inserted rowid, and the statement's own rows. These are a BLOB with an encoded
+        /// RowsResponse, or NULL for a statement without columns. ResolveRowsRequest returns the same result. This
+        /// request requires FEATURE_ATOMIC_BATCH.
+        indirect case atomicBatch(AtomicBatchRequest)
     }
 
     /// ID of the request, chosen by the client. It must not be zero, and no other unfinished request on the connection
@@ -184,7 +192,8 @@ public struct Request: Hashable, Sendable {
     /// The request belongs to the session's open transaction. If that transaction has ended, the node rejects the
     /// request with Failure 516 and the outcome "not committed" instead of running it in autocommit mode.
     public var inTransaction: Bool
-    /// For a statement in session 0: its database, if that is not the one that session 0 has opened.
+    /// For a statement in session 0: its database, if that is not the one that session 0 has opened. With
+    /// FEATURE_NAMED_SESSIONS, the statements of another session can name its database instead of opening it.
     public var database: String = ""
     /// Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this
     /// `after` and the exactly-once numbers of the envelope.
@@ -203,6 +212,10 @@ public struct Request: Hashable, Sendable {
     public var holdsSnapshot: Bool = false
     /// Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
     public var awaitsChange: Bool = false
+    /// While the session's transaction holds the write lock, the response may show earlier transactions that are not
+    /// committed yet. Act on it only after a later request of the session without this field, such as COMMIT or
+    /// ROLLBACK, has succeeded or failed with Failure 1.
+    public var acceptsEarlyResponse: Bool = false
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
     @usableFromInline package var anyBody: AnyBody?
@@ -265,6 +278,7 @@ extension Request: ProtobufMessage {
         if self.wantsCommitIndex { size &+= 3 }
         if self.holdsSnapshot { size &+= 3 }
         if self.awaitsChange { size &+= 3 }
+        if self.acceptsEarlyResponse { size &+= 3 }
         size &+= self.anyBody?.protobufFieldSize ?? 0
         return size
     }
@@ -299,6 +313,7 @@ extension Request: ProtobufMessage {
         if self.wantsCommitIndex { writer.varint(1, key: ProtobufKey.wantsCommitIndex) }
         if self.holdsSnapshot { writer.varint(1, key: ProtobufKey.holdsSnapshot) }
         if self.awaitsChange { writer.varint(1, key: ProtobufKey.awaitsChange) }
+        if self.acceptsEarlyResponse { writer.varint(1, key: ProtobufKey.acceptsEarlyResponse) }
         self.anyBody?.encodeProtobufField(into: &writer)
     }
 
@@ -326,6 +341,7 @@ extension Request: ProtobufMessage {
             case ProtobufKey.wantsCommitIndex: self.wantsCommitIndex = try reader.varint() != 0
             case ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
             case ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
+            case ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
             default:
                 if let member = try AnyBody(protobuf: &reader, key: key, after: self.anyBody) {
                     self.anyBody = member
@@ -358,6 +374,7 @@ extension Request {
         @inlinable public static var wantsCommitIndex: UInt32 { 8016 }
         @inlinable public static var holdsSnapshot: UInt32 { 8024 }
         @inlinable public static var awaitsChange: UInt32 { 8032 }
+        @inlinable public static var acceptsEarlyResponse: UInt32 { 8040 }
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }
@@ -391,6 +408,7 @@ extension Request {
         @inlinable public static var resolve: UInt32 { 2450 }
         @inlinable public static var resolveRows: UInt32 { 2458 }
         @inlinable public static var awaitChange: UInt32 { 2466 }
+        @inlinable public static var atomicBatch: UInt32 { 2474 }
     }
 }
 
@@ -585,6 +603,27 @@ extension Request {
             }
         }
     }
+
+    /// Runs up to 10,000 statements in one transaction, which holds the write lock unless the client may only read. In
+    /// an open transaction, they run in a savepoint. After an error, none of them has an effect.
+    ///
+    /// The result has one row for each statement, with three columns: the number of rows that the statement has
+    /// changed, the last inserted rowid, and the statement's own rows. These are a BLOB with an encoded RowsResponse,
+    /// or NULL for a statement without columns. ResolveRowsRequest returns the same result. This request requires
+    /// FEATURE_ATOMIC_BATCH.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var atomicBatch: AtomicBatchRequest? {
+        get { if case .atomicBatch(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.atomicBatch(newValue)
+            } else if case .atomicBatch? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
 }
 
 extension Request.Body {
@@ -657,6 +696,7 @@ extension Request.AnyBody {
         case .resolve(let value): value
         case .resolveRows(let value): value
         case .awaitChange(let value): value
+        case .atomicBatch(let value): value
         }
     }
 
@@ -696,6 +736,7 @@ extension Request.AnyBody {
         case .resolve: (.write, nil)
         case .resolveRows: (.write, nil)
         case .awaitChange: (.read, nil)
+        case .atomicBatch: (.read, nil)
         }
     }
 
@@ -736,6 +777,7 @@ extension Request.AnyBody {
         case .resolve(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .resolveRows(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .awaitChange(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .atomicBatch(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -776,6 +818,7 @@ extension Request.AnyBody {
         case .resolve(let value): writer.message(value, key: Request.ProtobufKey.resolve)
         case .resolveRows(let value): writer.message(value, key: Request.ProtobufKey.resolveRows)
         case .awaitChange(let value): writer.message(value, key: Request.ProtobufKey.awaitChange)
+        case .atomicBatch(let value): writer.message(value, key: Request.ProtobufKey.atomicBatch)
         }
     }
 
@@ -883,6 +926,9 @@ extension Request.AnyBody {
         case Request.ProtobufKey.awaitChange:
             let part: AwaitChangeRequest? = if case .awaitChange(let value)? = earlier { value } else { nil }
             self = .awaitChange(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.atomicBatch:
+            let part: AtomicBatchRequest? = if case .atomicBatch(let value)? = earlier { value } else { nil }
+            self = .atomicBatch(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

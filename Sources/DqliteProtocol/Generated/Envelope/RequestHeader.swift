@@ -31,7 +31,8 @@ public struct RequestHeader: Hashable, Sendable {
     /// The request belongs to the session's open transaction. If that transaction has ended, the node rejects the
     /// request with Failure 516 and the outcome "not committed" instead of running it in autocommit mode.
     public var inTransaction: Bool = false
-    /// For a statement in session 0: its database, if that is not the one that session 0 has opened.
+    /// For a statement in session 0: its database, if that is not the one that session 0 has opened. With
+    /// FEATURE_NAMED_SESSIONS, the statements of another session can name its database instead of opening it.
     public var database: String = ""
     /// Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this
     /// `after` and the exactly-once numbers of the envelope.
@@ -50,6 +51,10 @@ public struct RequestHeader: Hashable, Sendable {
     public var holdsSnapshot: Bool = false
     /// Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
     public var awaitsChange: Bool = false
+    /// While the session's transaction holds the write lock, the response may show earlier transactions that are not
+    /// committed yet. Act on it only after a later request of the session without this field, such as COMMIT or
+    /// ROLLBACK, has succeeded or failed with Failure 1.
+    public var acceptsEarlyResponse: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     @usableFromInline package var anyKind: AnyRequestKind?
     /// The kind of the body, or `nil` if it is none of these kinds.
@@ -91,6 +96,7 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.wantsCommitIndex: self.wantsCommitIndex = try reader.varint() != 0
             case Request.ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
             case Request.ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
+            case Request.ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
             default:
                 if let kind = AnyRequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
@@ -132,6 +138,7 @@ public struct RequestHeader: Hashable, Sendable {
         self.wantsCommitIndex = envelope.wantsCommitIndex
         self.holdsSnapshot = envelope.holdsSnapshot
         self.awaitsChange = envelope.awaitsChange
+        self.acceptsEarlyResponse = envelope.acceptsEarlyResponse
         self.anyKind = anyKind
     }
 }

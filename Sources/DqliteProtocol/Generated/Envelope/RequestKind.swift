@@ -155,6 +155,8 @@ extension RequestKind {
     case resolveRows = 307
     /// ``AwaitChangeRequest``.
     case awaitChange = 308
+    /// ``AtomicBatchRequest``.
+    case atomicBatch = 309
 }
 
 extension AnyRequestKind {
@@ -194,6 +196,7 @@ extension AnyRequestKind {
         case .resolve: ResolveRequest.self
         case .resolveRows: ResolveRowsRequest.self
         case .awaitChange: AwaitChangeRequest.self
+        case .atomicBatch: AtomicBatchRequest.self
         }
     }
 }

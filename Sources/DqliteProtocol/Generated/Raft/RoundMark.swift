@@ -10,7 +10,8 @@ public struct RoundMark: Hashable, Sendable {
     /// Number of the heartbeat round.
     public var round: UInt64
     /// For AppendEntriesResult, the time in microseconds for which the sender votes for no other node after it has
-    /// received the round. The leader's lease relies on it.
+    /// received the round. The leader's lease relies on it. For AppendEntries, the time that the lease needs, or zero
+    /// for the receiver's election timeout.
     public var promise: UInt64
     /// For AppendEntries, a checksum of the data of the entry at `previous_index`, or zero if the leader has not
     /// computed it. A follower that has other data at this index, with the same term, stops. The checksum starts at

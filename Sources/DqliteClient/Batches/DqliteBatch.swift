@@ -1,0 +1,69 @@
+/// Statements that run together: in one round trip, all or nothing, and exactly once.
+///
+/// ```swift
+/// var batch = DqliteBatch()
+/// batch.add(
+///     "UPDATE account SET balance = balance - \(amount) WHERE id = \(payer) AND balance >= \(amount)",
+///     requiringChanges: 1)
+/// let credit = batch.add("UPDATE account SET balance = balance + \(amount) WHERE id = \(payee) RETURNING balance")
+/// let results = try await database.execute(batch)
+/// print(try results[credit].value(as: Int.self))
+/// ```
+/// Each generated query function is a method of a batch too.
+///
+/// A batch has at most 10,000 statements, and their rows have at most 16 MiB together.
+public struct DqliteBatch: Sendable {
+    struct Element: Sendable {
+        var query: DqliteQuery
+        var requiredChanges: Int?
+        var file: String
+        var line: Int
+    }
+
+    private(set) var elements: [Element] = []
+
+    /// Creates an empty batch.
+    public init() {}
+
+    /// Adds a statement.
+    ///
+    /// - Parameters:
+    ///   - query: One statement, which neither begins nor ends a transaction or a savepoint.
+    ///   - changes: The number of rows that the statement itself must insert, update, or delete. With another number,
+    ///     the batch fails with ``DqliteError/Code-swift.struct/unexpectedChanges``.
+    ///   - file: The file of the call, which errors of the statement name.
+    ///   - line: The line of the call, which errors of the statement name.
+    /// - Returns: The key for the statement's result.
+    @discardableResult
+    public mutating func add(
+        _ query: DqliteQuery, requiringChanges changes: Int? = nil, file: String = #fileID, line: Int = #line
+    ) -> DqliteBatchStatement<DqliteBatchOutput> {
+        self.elements.append(Element(query: query, requiredChanges: changes, file: file, line: line))
+        return DqliteBatchStatement(index: self.elements.count - 1, sql: query.sql) { $0 }
+    }
+
+    /// Stands for the whole batch where the client needs one statement.
+    var summary: DqliteQuery { DqliteQuery(unsafeSQL: self.elements.first?.query.sql ?? "", isReadOnly: false) }
+
+    /// Returns an error with the SQL and the location of the statement that has caused it, if one has.
+    func located(_ error: DqliteError) -> DqliteError {
+        guard let index = error.failedStatement, self.elements.indices.contains(index) else { return error }
+        let element = self.elements[index]
+        return error.at(file: element.file, line: element.line, sql: element.query.sql)
+    }
+}
+
+/// A statement of a ``DqliteBatch``, with which you get its result from ``DqliteBatchResults``.
+public struct DqliteBatchStatement<Value>: Sendable {
+    /// The position of the statement in its batch, from 0 on. Compare it with ``DqliteError/failedStatement``.
+    public let index: Int
+    let sql: String
+    let decode: @Sendable (DqliteBatchOutput) throws -> Value
+
+    /// Returns the same statement with a converted result. The closure runs when you read the result.
+    public func map<Converted>(
+        _ convert: @escaping @Sendable (Value) throws -> Converted
+    ) -> DqliteBatchStatement<Converted> {
+        DqliteBatchStatement<Converted>(index: self.index, sql: self.sql) { [decode] in try convert(decode($0)) }
+    }
+}

@@ -1,0 +1,95 @@
+import DqliteProtocol
+import DqliteWire
+import NIOCore
+
+extension DqliteConnection {
+    public func execute(
+        _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
+    ) async throws(DqliteError) -> DqliteBatchResults {
+        let transaction = self.transactionSlot.current.map { DqliteTransaction(connection: self, state: $0) }
+        if let transaction { return try await transaction.execute(batch, options: options, file: file, line: line) }
+        guard self.opened.has(.atomicBatch) else { return try await self.imitate(batch, options, file, line) }
+        return try await self.execute(batch, options: options, in: nil, file: file, line: line)
+    }
+
+    /// Sends a batch to a node that knows batches, or asks any node for the results of one.
+    func execute(
+        _ batch: DqliteBatch, options: DqliteCallOptions, in transaction: TransactionState?, file: String, line: Int
+    ) async throws(DqliteError) -> DqliteBatchResults {
+        let summary = batch.summary
+        do throws(DqliteError) {
+            try self.checkOpen()
+            let rows = try await self.run(.execute, summary, in: transaction, options, file, line) {
+                () async throws(DqliteError) -> [DqliteRow] in
+                let requester = self.requester(inTransaction: transaction != nil)
+                let origin = RowOrigin(
+                    sql: summary.sql, isReadOnly: false, transaction: transaction, file: file, line: line)
+                if options.context.write?.resolves == true {
+                    return try await requester.rows(QuerySQLRequest(), options: options, origin: origin).collect()
+                }
+                return try await requester.rows(batch.request(), options: options, origin: origin).collect()
+            }
+            return try batch.results(in: rows, outcome: transaction == nil ? .committed : .unknown)
+        } catch {
+            throw batch.located(error.at(file: file, line: line))
+        }
+    }
+}
+
+extension DqliteTransaction {
+    public func execute(
+        _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
+    ) async throws(DqliteError) -> DqliteBatchResults {
+        if self.snapshot != nil { throw DqliteSnapshot.canOnlyRead.at(file: file, line: line) }
+        guard self.connection.opened.has(.atomicBatch) else {
+            return try await self.imitate(batch, options, file, line)
+        }
+        return try await self.connection.execute(batch, options: options, in: self.state, file: file, line: line)
+    }
+}
+
+extension DqliteBatch {
+    fileprivate func request() throws(DqliteError) -> AtomicBatchRequest {
+        var request = AtomicBatchRequest()
+        for (index, element) in self.elements.enumerated() {
+            do throws(DqliteError) {
+                let (sql, parameters) = try element.query.protocolForm()
+                let changes = try element.checkedChanges().map { UInt64($0) }
+                request.statements.append(BatchStatement(sql: sql, parameters: parameters, requiredChanges: changes))
+            } catch {
+                throw error.with(failedStatement: index)
+            }
+        }
+        return request
+    }
+
+    /// Decodes the result of an AtomicBatchRequest.
+    fileprivate func results(
+        in rows: [DqliteRow], outcome: DqliteError.Outcome
+    ) throws(DqliteError) -> DqliteBatchResults {
+        guard rows.count == self.elements.count else {
+            throw DqliteError.protocolViolation("the result of a batch has the wrong number of rows").with(
+                outcome: .unknown)
+        }
+        do {
+            let outputs = try zip(self.elements, rows).map { element, row in
+                let (changes, rowID, bytes) = try row.decode((Int64, Int64, ByteBuffer?).self)
+                var (reader, rows) = (RowReader(encoding: .protobuf), [DqliteRow]())
+                if let bytes { try reader.begin(bytes) }
+                while let row = try reader.next() { rows.append(row) }
+                let result = DqliteExecuteResult(lastInsertRowID: rowID, changes: changes)
+                return DqliteBatchOutput(result: result, rows: rows, element: element, outcome: outcome)
+            }
+            return DqliteBatchResults(outputs: outputs)
+        } catch {
+            throw DqliteError.protocolViolation("the result of a batch is malformed: \(error)").with(outcome: .unknown)
+        }
+    }
+}
+
+extension DqliteBatch.Element {
+    func checkedChanges() throws(DqliteError) -> Int? {
+        guard let changes = self.requiredChanges, changes < 0 else { return self.requiredChanges }
+        throw DqliteError(.invalidQuery, message: "a statement cannot change \(changes) rows")
+    }
+}

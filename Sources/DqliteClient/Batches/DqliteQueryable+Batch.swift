@@ -1,0 +1,89 @@
+extension DqliteQueryable {
+    /// Runs the statements of a batch in one transaction, or in a savepoint if this value is a transaction.
+    ///
+    /// A client runs the batch again if it was certainly not committed, and asks for its results if they are lost. With
+    /// older nodes and with the dqlite encoding, each statement needs round trips of its own.
+    ///
+    /// - Parameters:
+    ///   - batch: The statements.
+    ///   - options: Overrides for this call.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
+    /// - Throws: ``DqliteError``. If one statement is the cause, ``DqliteError/failedStatement`` names it, and no
+    ///   statement of the batch has an effect.
+    @discardableResult
+    public func execute(
+        _ batch: DqliteBatch, options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line
+    ) async throws(DqliteError) -> DqliteBatchResults {
+        try await self.execute(batch, options: options, file: file, line: line)
+    }
+
+    /// Runs the statements of a batch one after another in a transaction.
+    public func execute(
+        _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
+    ) async throws(DqliteError) -> DqliteBatchResults {
+        try await self.imitate(batch, options, file, line)
+    }
+
+    /// Runs a batch without the help of the node.
+    func imitate(
+        _ batch: DqliteBatch, _ options: DqliteCallOptions, _ file: String, _ line: Int
+    ) async throws(DqliteError) -> DqliteBatchResults {
+        let outcome = self is DqliteTransaction ? DqliteError.Outcome.unknown : .committed
+        do {
+            return try await self.withTransaction(
+                .immediate, retry: .ifNotCommitted, options: options, file: file, line: line
+            ) { transaction in
+                var outputs: [DqliteBatchOutput] = []
+                for element in batch.elements {
+                    do throws(DqliteError) {
+                        outputs.append(try await transaction.run(element, at: outputs.count, options, outcome))
+                    } catch {
+                        throw batch.located(error.with(failedStatement: outputs.count))
+                    }
+                }
+                return DqliteBatchResults(outputs: outputs)
+            }
+        } catch {
+            throw error as? DqliteError
+                ?? DqliteError(.transactionEnded, outcome: .unknown, underlyingError: error, file: file, line: line)
+        }
+    }
+}
+
+extension DqliteTransaction {
+    private static let controlWords: Set<String> = ["begin", "commit", "end", "rollback", "savepoint", "release"]
+    private static let changingWords: Set<String> = [
+        "insert", "replace", "update", "delete", "create", "drop", "alter",
+    ]
+
+    fileprivate func run(
+        _ element: DqliteBatch.Element, at index: Int, _ options: DqliteCallOptions, _ outcome: DqliteError.Outcome
+    ) async throws(DqliteError) -> DqliteBatchOutput {
+        let (query, required) = (element.query, try element.checkedChanges())
+        let word = SQLScanner.tokens(of: query.sql).first ?? ""
+        guard !Self.controlWords.contains(word), !SQLScanner(query.sql).hasSeveralStatements else {
+            throw DqliteError(
+                .invalidQuery, message: "each element of a batch is one statement, and does not control transactions")
+        }
+        let before = try await self.value("SELECT total_changes()", as: Int64.self, options: options)
+        var rows: [DqliteRow] = []
+        // C dqlite cannot run every write as a query.
+        if Self.changingWords.contains(word), !SQLScanner.contains("RETURNING", in: query.sql) {
+            try await self.execute(query, options: options)
+        } else {
+            rows = try await self.query(query, options: options).collect()
+        }
+        let counts = try await self.query(
+            "SELECT changes() * (total_changes() > \(before)), last_insert_rowid()", options: options
+        ).decode((Int64, Int64).self).collect()
+        let result = DqliteExecuteResult(lastInsertRowID: counts.first?.1 ?? 0, changes: counts.first?.0 ?? 0)
+        if let required, Int64(required) != result.changes {
+            throw DqliteError(
+                .unexpectedChanges,
+                message: "statement \(index + 1) of the batch has changed \(result.changes) rows instead of \(required)"
+            )
+        }
+        return DqliteBatchOutput(result: result, rows: rows, element: element, outcome: outcome)
+    }
+}

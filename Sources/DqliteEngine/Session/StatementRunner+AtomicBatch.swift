@@ -1,0 +1,80 @@
+internal import DqliteProtocol
+
+/// Runs the statements of an ``AtomicBatch`` in one transaction or savepoint (rule 58).
+extension StatementRunner {
+    private static let batchSavepoint = "\"dqlite batch\""
+
+    /// Whether the batch needs the write lock for its own transaction, whatever its first statement does. A later write
+    /// could otherwise find the snapshot outdated.
+    var batchNeedsWriteLock: Bool {
+        let execution = self.running
+        return execution.batch != nil && !self.isInTransaction && execution.context.writeDenial == nil
+            && self.mode != .readOnly
+    }
+
+    /// Call this before binding each statement of a batch.
+    func beginInBatch(_ statement: Statement, on connection: Connection) throws(EngineError) {
+        let execution = self.running
+        guard !statement.traits.contains(.isTransactionControl) else {
+            throw EngineError(
+                code: FailureCode.error,
+                message: "a batch is a transaction already, so it cannot begin or end a transaction or a savepoint")
+        }
+        if statement.columnCount > 0 {
+            execution.run.held = HeldResult(
+                limit: self.configuration.maximumHeldResult - (execution.batch?.size ?? 0),
+                memory: self.database.parts.sessionMemory)
+        }
+        guard execution.batch?.scope == nil else { return }
+        let scope = self.isInTransaction ? AtomicBatch.Scope.savepoint : .transaction
+        let begin = self.holdsWriteLock ? "BEGIN IMMEDIATE" : "BEGIN"
+        try self.control(scope == .savepoint ? "SAVEPOINT \(Self.batchSavepoint)" : begin, on: connection)
+        execution.batch?.scope = scope
+    }
+
+    /// Records the result of a statement that has ended, and commits the batch after the last one.
+    ///
+    /// - Returns: `nil` if another statement follows.
+    func endInBatch(_ statement: Statement, on connection: Connection) throws(EngineError) -> SliceEnd? {
+        let execution = self.running
+        var result = self.result
+        if !statement.traits.contains(.changesRows) { result.rowsAffected = 0 }
+        let rows = execution.run.held
+        rows?.end()
+        execution.run = Execution.Run(view: .overlay)
+        try execution.batch?.add(result, rows: rows)
+        if let script = execution.batch?.script {
+            (execution.script, execution.rest, execution.stage) = (script, script, .compile)
+            return nil
+        }
+        let commits = execution.batch?.scope == .transaction
+        try self.control(commits ? "COMMIT" : "RELEASE \(Self.batchSavepoint)", on: connection)
+        if commits, self.holdsWriteLock { self.noteCommit() }
+        return self.endBatch()
+    }
+
+    /// Returns the response of a batch whose statements have all run.
+    func endBatch() -> SliceEnd {
+        let parts = self.running.batch.take()?.parts(ofSize: self.configuration.partSize) ?? []
+        return .finished(.heldRows(HeldResult(parts: parts, memory: self.database.parts.sessionMemory)))
+    }
+
+    /// Undoes a batch that has failed. Does nothing for other requests.
+    ///
+    /// - Parameter isOfStatement: Whether the current statement is the cause of the error.
+    func abandonBatch(after error: inout EngineError, isOfStatement: Bool) {
+        guard let batch = self.running.batch.take() else { return }
+        error.outcome = .notCommitted
+        if isOfStatement { error.failedStatement = batch.position }
+        guard let scope = batch.scope, let connection = self.overlay?.connection else { return }
+        let undo = "ROLLBACK TO \(Self.batchSavepoint); RELEASE \(Self.batchSavepoint)"
+        if scope == .transaction || (try? connection.execute(undo)) == nil { connection.rollBack() }
+    }
+
+    private func control(_ sql: String, on connection: Connection) throws(EngineError) {
+        self.stopFlag.attach(connection.handle)
+        connection.isBrief = false
+        connection.progress.begin(isBrief: false)
+        do { try connection.execute(sql) } catch { throw self.failure(ResultCode(Int32(clamping: error.code))) }
+    }
+}
