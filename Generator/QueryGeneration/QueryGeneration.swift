@@ -134,6 +134,13 @@ public struct QueryGeneration: Sendable {
                 FunctionCode(function: function, settings: settings).write(&file)
             }
         }
+        file.line()
+        file.block("extension DqliteBatch") { file in
+            for (index, function) in functions.enumerated() {
+                if index > 0 { file.line() }
+                FunctionCode(function: function, settings: settings).writeForBatch(&file)
+            }
+        }
         return file.text
     }
 }

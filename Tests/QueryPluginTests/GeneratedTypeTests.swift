@@ -41,6 +41,22 @@ struct GeneratedTypeTests {
         julianday('2027-01-15 06:00')
         """
 
+    @Test func batchesUseTheSameForms() async throws {
+        try await self.withDatabase { database in
+            var batch = DqliteBatch()
+            batch.addSamples([(id: Self.id, seconds: Self.time(5))], requiringChanges: 1)
+            let all = batch.sampleTimes()
+            let (found, missing) = (batch.sampleTime(id: Self.id), batch.sampleTime(id: UUID()))
+            let next = batch.nextDay(time: Self.day)
+            let added = batch.addBookmark(url: try #require(URL(string: "https://swift.org/")), tags: [])
+            let stored = batch.add("SELECT seconds = unixepoch('2027-01-15 05:00') FROM sample")
+            let results = try await database.execute(batch)
+            #expect(try results[all] == [Self.time(5)] && results[found] == Self.time(5) && results[missing] == .none)
+            #expect(try results[next] == Self.time(24) && results[added] == BookmarkID(rawValue: 1))
+            #expect(try results[stored].value(as: Bool.self))
+        }
+    }
+
     @Test func valuesAreStoredInTheirForms() async throws {
         try await self.withDatabase { database in
             let row = Self.sample

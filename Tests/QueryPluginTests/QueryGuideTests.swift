@@ -50,6 +50,14 @@ struct QueryGuideTests {
             #expect(try await database.ListPayments(ids: [id], day: today).collect() == payments)
             #expect(try await database.ListPayments(ids: [id], day: DqliteDay("2026-11-23")).collect() == [])
             #expect(try JSONDecoder().decode([ListPaymentsRow].self, from: JSONEncoder().encode(payments)) == payments)
+
+            var batch = DqliteBatch()
+            batch.markBookmarks(state: .unread, ids: [id], requiringChanges: 1)
+            let newest = batch.recentBookmarks(since: yesterday)
+            let bookmarks = try await database.execute(batch)[newest]
+
+            #expect(bookmarks.map(\.url) == [url])
+            #expect(try await database.value("SELECT state FROM bookmark", as: String.self) == "unread")
         }
     }
 }

@@ -26,14 +26,14 @@ struct FunctionCode {
     private var rowParameters: [QueryFunction.Parameter] { self.parameters.filter { $0.kind == .row } }
 
     /// Returns a name that no parameter has.
-    private func free(_ name: String) -> String {
+    func free(_ name: String) -> String {
         var name = name
         while self.function.parameters.contains(where: { $0.name == name }) { name += "_" }
         return name
     }
 
     /// The declarations of the statement's parameters.
-    private var signature: [String] {
+    var signature: [String] {
         let values = self.parameters.filter { $0.kind != .row }.map { parameter in
             let type = parameter.type.spelled
             return "\(SwiftName.escaped(parameter.name)): \(parameter.kind == .list ? "[\(type)]" : type)"
@@ -70,9 +70,9 @@ struct FunctionCode {
     }
 
     /// The type of an element of the result.
-    private var element: String { self.function.rowType ?? self.function.columns[0].type.spelled }
+    var element: String { self.function.rowType ?? self.function.columns[0].type.spelled }
 
-    private var result: String {
+    var result: String {
         switch self.function.command {
         case .one: self.element
         case .optional: self.element + "?"
@@ -81,6 +81,12 @@ struct FunctionCode {
         case .execrows, .lastid: "Int"
         case .execresult: "DqliteExecuteResult"
         }
+    }
+
+    /// The name of the method that decodes the rows.
+    var method: String {
+        let (command, kind) = (self.function.command, self.function.rowType == nil ? "value" : "record")
+        return command == .one ? kind : command == .many ? kind + "s" : "optional" + SwiftName.type(kind)
     }
 
     private func writeCall(_ query: String, _ options: String, _ file: inout SwiftFile) {
@@ -98,9 +104,7 @@ struct FunctionCode {
             file.line("return try await self.values(\(query), as: Int.self, \(options))")
             file.indented { $0.line(".collect().last ?? 0") }
         case .one, .optional, .many:
-            let kind = self.function.rowType == nil ? "value" : "record"
-            let method = command == .one ? kind : command == .many ? kind + "s" : "optional" + SwiftName.type(kind)
-            let type = self.function.columns[0].type
+            let (method, type) = (self.method, self.function.columns[0].type)
             guard self.function.rowType == nil, let wrapper = type.wrapper else {
                 return file.line("return try await self.\(method)(\(query), \(options))")
             }
@@ -112,7 +116,7 @@ struct FunctionCode {
         }
     }
 
-    private func writeQuery(_ query: String, _ file: inout SwiftFile) {
+    func writeQuery(_ query: String, _ file: inout SwiftFile) {
         let keyword = self.function.parameters.isEmpty ? "let" : "var"
         for (index, piece) in self.function.pieces.enumerated() {
             switch piece {

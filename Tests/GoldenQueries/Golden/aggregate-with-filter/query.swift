@@ -36,3 +36,19 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func aggregateWithFilter(
+        minimum: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[AggregateWithFilterRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT author, sum(price) FILTER (WHERE in_print) AS sum, count(*) FILTER (WHERE in_print) AS count
+                FROM book GROUP BY author HAVING count(*) > :minimum
+                """, isReadOnly: true)
+        query.bindings.append(minimum)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -59,3 +59,19 @@ extension DqliteQueryable {
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    /// The table can be empty, so only count and total always have a value.
+    mutating func aggregatesOfATable(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<AggregatesOfATableRow> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT count(*) AS books, count(pages) AS counted, sum(price) AS sum, total(price) AS total, avg(pages) AS average,
+                    min(title) AS first, max(added) AS newest, group_concat(title) AS titles
+                FROM book
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+}

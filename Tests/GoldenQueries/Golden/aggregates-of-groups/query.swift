@@ -42,3 +42,17 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    /// A group has at least one row, so the sum of a NOT NULL column is not NULL.
+    mutating func aggregatesOfGroups(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[AggregatesOfGroupsRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT author, sum(price) AS sum, sum(pages) AS pages, max(added) AS newest FROM book GROUP BY author
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -64,3 +64,18 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func allColumnsOfAJoin(
+        author: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[AllColumnsOfAJoinRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT b.id, b.title, b.author, b.translator, b.price, b.pages, b.cover, b.in_print, b.added, a.name AS author_name FROM book AS b JOIN author a ON a.id = b.author WHERE a.id = :author
+                """, isReadOnly: true)
+        query.bindings.append(author)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -38,3 +38,18 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func allColumnsOfBothTables(
+        book: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[AllColumnsOfBothTablesRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT tag.book, tag.name, b.id, b.title FROM tag JOIN (SELECT id, title FROM book) AS b ON b.id = tag.book WHERE tag.book = :book
+                """, isReadOnly: true)
+        query.bindings.append(book)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

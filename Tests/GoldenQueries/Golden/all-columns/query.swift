@@ -61,3 +61,18 @@ extension DqliteQueryable {
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func allColumns(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<AllColumnsRow?> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id, title, author, translator, price, pages, cover, in_print, added FROM book WHERE id = :id
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.optionalRecord() }
+    }
+}

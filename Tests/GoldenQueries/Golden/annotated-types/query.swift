@@ -33,3 +33,19 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func annotatedTypes(
+        minimum: Float, author: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[AnnotatedTypesRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT price, pages FROM book WHERE price > :minimum AND author = :author
+                """, isReadOnly: true)
+        query.bindings.append(minimum)
+        query.bindings.append(author)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

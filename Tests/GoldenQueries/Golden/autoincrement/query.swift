@@ -165,3 +165,65 @@ extension DqliteQueryable {
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func addNote(
+        title: String, due: Date?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<AddNoteRow> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO note (title, due) VALUES (:title, :due) RETURNING id, title, due
+                """, isReadOnly: false)
+        query.bindings.append(title)
+        query.bindings.append(due)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+
+    @discardableResult
+    mutating func addNoteByPosition(
+        title: String, due: Date?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO note (title, due) VALUES (? || '!', ?)", isReadOnly: false)
+        query.bindings.append(title)
+        query.bindings.append(due)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
+    }
+
+    @discardableResult
+    mutating func addNotes(
+        _ rows: [(title: String, due: Date?)],
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "INSERT OR IGNORE INTO note (title, due) ", isReadOnly: false)
+        query.append(rows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+            bindings.append(row.title)
+            bindings.append(row.due)
+        }
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    @discardableResult
+    mutating func postponeNote(
+        due: Date?, id: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<PostponeNoteRow?> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE note SET due = :due WHERE id = :id RETURNING title, due
+                """, isReadOnly: false)
+        query.bindings.append(due)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.optionalRecord() }
+    }
+}

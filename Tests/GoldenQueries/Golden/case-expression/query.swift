@@ -31,3 +31,17 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func caseExpression(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[CaseExpressionRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT CASE WHEN price > 10 THEN 'expensive' ELSE 'cheap' END AS class, CASE WHEN pages > 100 THEN pages END AS long
+                FROM book
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

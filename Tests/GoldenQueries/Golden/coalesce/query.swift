@@ -34,3 +34,17 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func coalescedColumns(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[CoalescedColumnsRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT coalesce(pages, 0) AS pages, ifnull(b.translator, b.author) AS person, coalesce(a.country, a.born) AS either
+                FROM book b LEFT JOIN author a ON a.id = b.translator
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -50,3 +50,16 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func columnTypes(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[ColumnTypesRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id, title, price, pages, cover, in_print, added FROM book
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

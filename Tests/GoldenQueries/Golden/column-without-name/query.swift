@@ -30,3 +30,13 @@ extension DqliteQueryable {
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func columnWithoutName(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<ColumnWithoutNameRow> {
+        let query = DqliteQuery(unsafeSQL: "SELECT 1, 2 + 3, 'x'", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+}

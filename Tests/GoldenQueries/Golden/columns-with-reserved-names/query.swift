@@ -45,3 +45,16 @@ extension DqliteQueryable {
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func reservedColumns(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<ReservedColumnsRow> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT 1 AS "in", 2 AS "class", 3 AS "init", 4 AS "self", 5 AS "two words", 6 AS "user_id", 7 AS "URL"
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+}

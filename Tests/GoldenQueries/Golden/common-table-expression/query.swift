@@ -45,3 +45,17 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func commonTableExpression(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[CommonTableExpressionRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                WITH sums AS (SELECT author, sum(price) AS sum FROM book GROUP BY author)
+                SELECT a.id, a.name, a.born, a.country, sums.sum FROM author a LEFT JOIN sums ON sums.author = a.id
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -30,3 +30,16 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func conditionExcludesNull(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[ConditionExcludesNullRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT pages, translator FROM book WHERE pages IS NOT NULL AND translator > 3
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

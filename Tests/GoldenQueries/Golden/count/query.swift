@@ -11,3 +11,13 @@ extension DqliteQueryable {
         return try await self.value(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func countBooks(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        let query = DqliteQuery(unsafeSQL: "SELECT count(*) FROM book", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+}

@@ -37,3 +37,17 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func dateFunctions(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[DateFunctionsRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT date(added, '+1 day') AS tomorrow, julianday(added) AS day, strftime('%Y', added) AS year, date('now') AS today
+                FROM book
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -38,3 +38,20 @@ extension DqliteQueryable {
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func deleteReturning(
+        book: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<DeleteReturningRow?> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                DELETE FROM loan WHERE book = :book RETURNING reader, due
+                """, isReadOnly: false)
+        query.bindings.append(book)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.optionalRecord() }
+    }
+}

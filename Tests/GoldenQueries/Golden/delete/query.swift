@@ -14,3 +14,17 @@ extension DqliteQueryable {
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func deleteBook(
+        id: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "DELETE FROM book WHERE id = :id", isReadOnly: false)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+}

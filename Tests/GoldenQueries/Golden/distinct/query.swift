@@ -14,3 +14,16 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func countries(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT DISTINCT country FROM author WHERE country IS NOT NULL
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

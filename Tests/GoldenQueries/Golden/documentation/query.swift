@@ -22,3 +22,24 @@ extension DqliteQueryable {
         return try await self.value(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    /// Returns a title.
+    ///
+    /// The second paragraph has `code`.
+    /// A block
+    /// with two lines.
+    mutating func documented(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<String> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT title
+                FROM book WHERE id = :id
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+}

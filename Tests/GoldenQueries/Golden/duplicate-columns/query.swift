@@ -111,3 +111,39 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func duplicateColumns(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[DuplicateColumnsRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a.name, tag.name FROM author a JOIN tag ON tag.book = a.id + 1
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func duplicateColumnsOfStar(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[DuplicateColumnsOfStarRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT author.id AS id, author.name, author.born, author.country, cheap_book.id AS id, cheap_book.title, cheap_book.price FROM author JOIN cheap_book ON cheap_book.id = 7 - author.id ORDER BY id
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    /// ORDER BY means the column of the table, not the alias.
+    mutating func starAndAlias(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[StarAndAliasRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id, title, price AS price, -price AS price FROM cheap_book ORDER BY price
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

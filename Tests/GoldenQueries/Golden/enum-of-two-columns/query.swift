@@ -29,3 +29,15 @@ extension DqliteQueryable {
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func teamsOfMatch(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<TeamsOfMatchRow> {
+        var query = DqliteQuery(unsafeSQL: "SELECT home, guest FROM match WHERE id = :id", isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+}

@@ -34,3 +34,21 @@ extension DqliteQueryable {
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func addTask(
+        priority: TaskPriority, size: TaskSize?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<AddTaskRow> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO task (priority, size) VALUES (:priority, :size) RETURNING priority, size
+                """, isReadOnly: false)
+        query.bindings.append(priority)
+        query.bindings.append(size)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+}

@@ -35,3 +35,18 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    public mutating func ticketsInState(
+        state: TicketState,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[TicketsInStateRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id, state, priority FROM ticket WHERE state = :state
+                """, isReadOnly: true)
+        query.bindings.append(state)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

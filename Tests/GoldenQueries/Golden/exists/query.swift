@@ -16,3 +16,18 @@ extension DqliteQueryable {
         return try await self.value(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func hasBooks(
+        author: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Bool> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT EXISTS (SELECT * FROM book WHERE author = :author)
+                """, isReadOnly: true)
+        query.bindings.append(author)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+}

@@ -71,3 +71,21 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func expressions(
+        divisor: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[ExpressionsRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT price * 2 AS twice, pages + 1 AS more, pages / 2 AS half, pages / :divisor AS part, title || '!' AS loud,
+                    price > 10 AS expensive, NOT in_print AS gone, -price AS negative, length(title) AS length, upper(title) AS upper,
+                    CAST(price AS INTEGER) AS rounded, nullif(pages, 0) AS nonzero, typeof(cover) AS kind
+                FROM book
+                """, isReadOnly: true)
+        query.bindings.append(divisor)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

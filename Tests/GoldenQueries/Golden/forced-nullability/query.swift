@@ -27,3 +27,13 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func forcedNullability(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[ForcedNullabilityRow]> {
+        let query = DqliteQuery(unsafeSQL: "SELECT pages AS \"pages!\", title AS \"title?\" FROM book", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -30,3 +30,16 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func fullJoin(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[FullJoinRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a.name, b.title FROM book b FULL JOIN author a ON b.author = a.id
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -35,3 +35,18 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func search(
+        words: String,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[SearchRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT book, highlight(page, 1, '<', '>') AS text, rank FROM page WHERE page MATCH :words ORDER BY rank
+                """, isReadOnly: true)
+        query.bindings.append(words)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -29,3 +29,31 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func titlesOfTwoBooks(
+        first: Int, second: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id IN (:first, :second)", isReadOnly: true)
+        query.bindings.append(first)
+        query.bindings.append(second)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func booksOfThreeAuthors(
+        first: Int, second: Int, third: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id FROM book WHERE author IN (:first, :second, :third)
+                """, isReadOnly: true)
+        query.bindings.append(first)
+        query.bindings.append(second)
+        query.bindings.append(third)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

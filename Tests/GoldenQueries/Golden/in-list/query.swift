@@ -14,3 +14,16 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func booksByID(
+        ids: [Int],
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id IN (", isReadOnly: true)
+        query.append(list: ids)
+        query.sql += ")"
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

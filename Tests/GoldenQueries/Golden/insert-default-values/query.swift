@@ -12,3 +12,16 @@ extension DqliteQueryable {
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    /// The name has no default, so this fails when it runs.
+    @discardableResult
+    mutating func insertDefaultValues(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        let query = DqliteQuery(unsafeSQL: "INSERT INTO author DEFAULT VALUES", isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

@@ -18,3 +18,21 @@ extension DqliteQueryable {
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func insertFromSelect(
+        tag: String, author: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO tag (book, name) SELECT id, :tag FROM book WHERE author = :author
+                """, isReadOnly: false)
+        query.bindings.append(tag)
+        query.bindings.append(author)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+}

@@ -22,3 +22,21 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func insertManyReturning(
+        _ rows: [(name: String, born: Date?)],
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name, born) ", isReadOnly: false)
+        query.append(rows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+            bindings.append(row.name)
+            bindings.append(row.born)
+        }
+        query.sql += " RETURNING id"
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

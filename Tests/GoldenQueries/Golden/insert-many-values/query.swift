@@ -17,3 +17,20 @@ extension DqliteQueryable {
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func insertManyValues(
+        _ rows: [String],
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name, country) ", isReadOnly: false)
+        query.append(rows: rows, "(?, 'France')", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+            bindings.append(row)
+        }
+        query.sql += " ON CONFLICT DO NOTHING"
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+}

@@ -18,3 +18,22 @@ extension DqliteQueryable {
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func insertManyWithAnotherParameter(
+        _ rows: [(id: Int, name: String)], other: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO author (id, name) ", isReadOnly: false)
+        query.append(rows: rows, "(?, lower(?))", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+            bindings.append(row.id)
+            bindings.append(row.name)
+        }
+        query.sql += " ON CONFLICT (id) DO UPDATE SET name = :other"
+        query.bindings.append(other)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

@@ -64,3 +64,22 @@ extension DqliteQueryable {
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func insertReturning(
+        title: String, author: Int, price: Double,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<InsertReturningRow> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO book (title, author, price) VALUES (:title, :author, :price) RETURNING id, title, author, translator, price, pages, cover, in_print, added
+                """, isReadOnly: false)
+        query.bindings.append(title)
+        query.bindings.append(author)
+        query.bindings.append(price)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+}

@@ -15,3 +15,17 @@ extension DqliteQueryable {
         return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func insertReturnsID(
+        name: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name) VALUES (:name)", isReadOnly: false)
+        query.bindings.append(name)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
+    }
+}

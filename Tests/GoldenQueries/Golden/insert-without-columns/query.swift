@@ -24,3 +24,23 @@ extension DqliteQueryable {
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func insertWithoutColumns(
+        id: Int, name: String, born: Date?, country: String?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO author (id, name, born, country) VALUES (:id, :name, :born, :country)
+                """, isReadOnly: false)
+        query.bindings.append(id)
+        query.bindings.append(name)
+        query.bindings.append(born)
+        query.bindings.append(country)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

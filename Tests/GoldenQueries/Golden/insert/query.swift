@@ -23,3 +23,22 @@ extension DqliteQueryable {
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func insertAuthor(
+        name: String, born: Date?, country: String?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO author (name, born, country) VALUES (:name, :born, :country)
+                """, isReadOnly: false)
+        query.bindings.append(name)
+        query.bindings.append(born)
+        query.bindings.append(country)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

@@ -14,3 +14,16 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func intersection(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT author FROM book INTERSECT SELECT translator FROM book
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

@@ -36,3 +36,16 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func isNullExpression(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[IsNullExpressionRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT pages IS NULL AS unknown, pages IS NOT 3 AS other, title LIKE 'a%' AS a, pages BETWEEN 1 AND 9 AS short FROM book
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -36,3 +36,19 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func joinUsing(
+        tag: String, book: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[JoinUsingRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT book, tag.name, loan.reader FROM tag LEFT JOIN loan USING (book) WHERE tag.name = :tag AND book = :book
+                """, isReadOnly: true)
+        query.bindings.append(tag)
+        query.bindings.append(book)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -32,3 +32,15 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func jsonEach(
+        array: String,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[JsonEachRow]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT key, value, type FROM json_each(:array)", isReadOnly: true)
+        query.bindings.append(array)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

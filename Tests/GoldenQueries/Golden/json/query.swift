@@ -43,3 +43,20 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func jsonFunctions(
+        book: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[JsonFunctionsRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT settings ->> '$.color' AS color, settings -> '$.size' AS size, json_extract(settings, '$.a') AS a,
+                    json_object('id', id) AS object, json_array_length(settings) AS length
+                FROM loan WHERE book = :book
+                """, isReadOnly: true)
+        query.bindings.append(book)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

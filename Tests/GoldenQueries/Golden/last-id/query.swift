@@ -97,3 +97,101 @@ extension DqliteQueryable {
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func useLabel(
+        name: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO label (name) VALUES (:name) ON CONFLICT (name) DO UPDATE SET uses = uses + 1 RETURNING id
+                """, isReadOnly: false)
+        query.bindings.append(name)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.values(as: Int.self).last ?? 0 }
+    }
+
+    @discardableResult
+    mutating func useWord(
+        text: String?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO word (text) VALUES (:text) ON CONFLICT DO UPDATE SET uses = uses + 1 RETURNING rowid
+                """, isReadOnly: false)
+        query.bindings.append(text)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.values(as: Int.self).last ?? 0 }
+    }
+
+    @discardableResult
+    mutating func addLabelOrIgnore(
+        name: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "INSERT OR IGNORE INTO label (name) VALUES (:name)", isReadOnly: false)
+        query.bindings.append(name)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
+    }
+
+    @discardableResult
+    mutating func addLabelOrNothing(
+        name: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO label (name) VALUES (:name) ON CONFLICT DO NOTHING
+                """, isReadOnly: false)
+        query.bindings.append(name)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
+    }
+
+    @discardableResult
+    mutating func useRareLabel(
+        name: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO label (name) VALUES (:name) ON CONFLICT DO UPDATE SET uses = uses + 1 WHERE uses < 2 RETURNING id
+                """, isReadOnly: false)
+        query.bindings.append(name)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.values(as: Int.self).last ?? 0 }
+    }
+
+    @discardableResult
+    mutating func addColor(
+        name: String?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO color (name) VALUES (:name)", isReadOnly: false)
+        query.bindings.append(name)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
+    }
+
+    @discardableResult
+    mutating func addOptionalColor(
+        name: String?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO color (name) VALUES (:name)", isReadOnly: false)
+        query.bindings.append(name)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

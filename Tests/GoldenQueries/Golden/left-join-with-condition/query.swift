@@ -31,3 +31,17 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    /// The condition excludes authors without a book, so the columns cannot be NULL.
+    mutating func leftJoinWithCondition(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[LeftJoinWithConditionRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a.name, b.title FROM author a LEFT JOIN book b ON b.author = a.id WHERE b.price > 10
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

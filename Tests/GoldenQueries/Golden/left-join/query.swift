@@ -37,3 +37,20 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func leftJoin(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[LeftJoinRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a.name, b.title, b.price
+                FROM author a LEFT JOIN book b ON b.author = a.id
+                WHERE a.id = :id
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -17,3 +17,19 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func newestBooks(
+        count: Int, offset: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT title FROM book ORDER BY added DESC LIMIT :count OFFSET :offset
+                """, isReadOnly: true)
+        query.bindings.append(count)
+        query.bindings.append(offset)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

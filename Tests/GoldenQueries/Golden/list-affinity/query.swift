@@ -25,3 +25,27 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func booksWithNumericTitles(
+        titles: [Int],
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT id FROM book WHERE title IN (", isReadOnly: true)
+        query.append(list: titles)
+        query.sql += ")"
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func booksWithOtherPrices(
+        prices: [Double],
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT id FROM book WHERE price NOT IN (", isReadOnly: true)
+        query.append(list: prices)
+        query.sql += ")"
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

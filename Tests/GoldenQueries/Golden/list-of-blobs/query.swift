@@ -14,3 +14,16 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func booksWithCovers(
+        covers: [[UInt8]],
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE cover IN (", isReadOnly: true)
+        query.append(list: covers)
+        query.sql += ")"
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

@@ -14,3 +14,18 @@ extension DqliteQueryable {
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func withAllFeatures(
+        a: Int, b: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(unsafeSQL: "DELETE FROM parent WHERE a = :a AND b = :b", isReadOnly: false)
+        query.bindings.append(a)
+        query.bindings.append(b)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

@@ -223,3 +223,104 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func contextOfPage(
+        title: String, limit: Int, offset: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id FROM book WHERE title NOT LIKE '%' || ? || '%' ORDER BY id LIMIT ? OFFSET ?
+                """, isReadOnly: true)
+        query.bindings.append(title)
+        query.bindings.append(limit)
+        query.bindings.append(offset)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func contextOfLimitWithComma(
+        offset: Int, limit: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT id FROM book ORDER BY id LIMIT ?, ?", isReadOnly: true)
+        query.bindings.append(offset)
+        query.bindings.append(limit)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func contextOfFunctions(
+        rest: Int, label: DqliteValue, title: String, price: Double, price2: Double,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[ContextOfFunctionsRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT substr(title, ?) AS rest, ? AS label FROM book WHERE lower(title) <> lower(?) AND price * 2 BETWEEN ? AND ?
+                """, isReadOnly: true)
+        query.bindings.append(rest)
+        query.bindings.append(label)
+        query.bindings.append(title)
+        query.bindings.append(price)
+        query.bindings.append(price2)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func contextOfAggregate(
+        count: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT author FROM book GROUP BY author HAVING count(*) >= ?
+                """, isReadOnly: true)
+        query.bindings.append(count)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    @discardableResult
+    mutating func contextOfAssignments(
+        price: Double, title: String, id: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET price = price + ?, title = upper(?) WHERE id = ?
+                """, isReadOnly: false)
+        query.bindings.append(price)
+        query.bindings.append(title)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    @discardableResult
+    mutating func contextOfInsert(
+        name: String, country: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO author (name, country) VALUES (trim(?), upper(?))
+                """, isReadOnly: false)
+        query.bindings.append(name)
+        query.bindings.append(country)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    mutating func contextWithOldAnnotation(
+        limit: Int32,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT id FROM book ORDER BY id LIMIT ?", isReadOnly: true)
+        query.bindings.append(limit)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

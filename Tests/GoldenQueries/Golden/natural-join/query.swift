@@ -30,3 +30,16 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func naturalJoin(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[NaturalJoinRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT name, title FROM book NATURAL JOIN (SELECT id, name FROM author)
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -23,3 +23,20 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func booksWithoutTags(
+        since: Date, names: [String],
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT title FROM book WHERE added > :since AND id NOT IN (SELECT book FROM tag WHERE name IN (
+                """, isReadOnly: true)
+        query.bindings.append(since)
+        query.append(list: names)
+        query.sql += "))"
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

@@ -17,3 +17,19 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func numberedParameters(
+        price: Double, author: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT title FROM book WHERE author = ?2 AND (price < ?1 OR price > ?1 * 2)
+                """, isReadOnly: true)
+        query.bindings.append(price)
+        query.bindings.append(author)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

@@ -64,3 +64,47 @@ extension DqliteQueryable {
         return try await self.value(query, options: callOptions_, file: callFile_, line: callLine_)
     }
 }
+
+extension DqliteBatch {
+    /// Text with a
+    /// line tab,
+    /// a separator,   a direction, and */ /* \(text).
+    mutating func oddText(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<OddTextRow> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT '""\""' AS four, '""\"""\""' AS seven,
+                    '\\(1) \\u{41} ""\"́ \u{7f}\u{1}\u{2028}	  
+
+                "' AS other
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+
+    mutating func oddLine(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<String> {
+        let query = DqliteQuery(unsafeSQL: "SELECT '\t\"́' AS \"a\"\"́b\"", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+
+    mutating func oddParameters(
+        callOptions: DqliteValue, callFile: DqliteValue, callLine: Double, result: Double, stored: Double,
+        file callFile_: String = #fileID, line callLine_: Int = #line
+    ) -> DqliteBatchStatement<Double?> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT :call_options + :call_file + :call_line + :result + :stored AS sum
+                """, isReadOnly: true)
+        query.bindings.append(callOptions)
+        query.bindings.append(callFile)
+        query.bindings.append(callLine)
+        query.bindings.append(result)
+        query.bindings.append(stored)
+        return self.add(query, file: callFile_, line: callLine_)
+            .map { try $0.value() }
+    }
+}

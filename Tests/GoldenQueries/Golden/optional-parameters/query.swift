@@ -60,3 +60,64 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func booksWithPages(
+        pages: Int?,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id FROM book WHERE pages IS NOT DISTINCT FROM :pages
+                """, isReadOnly: true)
+        query.bindings.append(pages)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    @discardableResult
+    mutating func changeBook(
+        title: String?, fallback: String?, pages: Int?, id: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET title = coalesce(CAST(:title AS TEXT), upper(:fallback), title), pages = ifnull((:pages), pages)
+                WHERE id = :id
+                """, isReadOnly: false)
+        query.bindings.append(title)
+        query.bindings.append(fallback)
+        query.bindings.append(pages)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    mutating func booksOfOptionalAuthor(
+        author: Int?,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id FROM book WHERE CAST(:author AS INTEGER) IS NULL OR author = :author
+                """, isReadOnly: true)
+        query.bindings.append(author)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    /// The result was never NULL, so the parameter stays required.
+    mutating func pagesOrNull(
+        pages: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT :pages AS pages FROM book WHERE id = 1 AND pages IS DISTINCT FROM :pages
+                """, isReadOnly: true)
+        query.bindings.append(pages)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

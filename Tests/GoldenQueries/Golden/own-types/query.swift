@@ -40,3 +40,19 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func ownTypes(
+        id: OwnAuthorID, born: Day,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[OwnTypesRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id, born, died, max(born, died) AS later FROM own_author WHERE id = :id OR born = :born
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        query.bindings.append(born)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

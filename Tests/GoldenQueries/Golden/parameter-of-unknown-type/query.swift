@@ -13,3 +13,15 @@ extension DqliteQueryable {
         return try await self.value(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func echo(
+        value: DqliteValue,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<DqliteValue> {
+        var query = DqliteQuery(unsafeSQL: "SELECT :value AS value", isReadOnly: true)
+        query.bindings.append(value)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+}

@@ -230,3 +230,175 @@ extension DqliteQueryable {
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func styleQuestionMarks(
+        pages: Int?, translator: Int?, id: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "UPDATE book SET pages = ?, translator = ? WHERE id = ?", isReadOnly: false)
+        query.bindings.append(pages)
+        query.bindings.append(translator)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    @discardableResult
+    mutating func styleNumbers(
+        id: Int, translator: Int?, pages: Int?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET pages = ?3, translator = ?2 WHERE id = ?1
+                """, isReadOnly: false)
+        query.bindings.append(id)
+        query.bindings.append(translator)
+        query.bindings.append(pages)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    @discardableResult
+    mutating func styleDollars(
+        translator: Int?, id: Int, pages: Int?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET pages = $3, translator = $1 WHERE id = $2
+                """, isReadOnly: false)
+        query.bindings.append(pages)
+        query.bindings.append(translator)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    @discardableResult
+    mutating func styleNames(
+        pages: Int?, translator: Int?, id: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET pages = @pages, translator = $translator WHERE id = :id
+                """, isReadOnly: false)
+        query.bindings.append(pages)
+        query.bindings.append(translator)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    @discardableResult
+    mutating func styleNumbersAndQuestionMarks(
+        id: Int, pages: Int?, translator: Int?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET pages = ?2, translator = ? WHERE id = ?01
+                """, isReadOnly: false)
+        query.bindings.append(id)
+        query.bindings.append(pages)
+        query.bindings.append(translator)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    @discardableResult
+    mutating func styleNameAndItsNumber(
+        pages: DqliteValue, id: Int, translator: Int?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET pages = :pages + ?1, translator = ?3 WHERE id = ?2
+                """, isReadOnly: false)
+        query.bindings.append(pages)
+        query.bindings.append(id)
+        query.bindings.append(translator)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    @discardableResult
+    mutating func styleNameWithColons(
+        pagesInteger: Int?, id: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "UPDATE book SET pages = @pages::integer WHERE id = @id", isReadOnly: false)
+        query.bindings.append(pagesInteger)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    mutating func styleDollarsWithoutContext(
+        argument1: DqliteValue, argument2: DqliteValue,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<StyleDollarsWithoutContextRow> {
+        var query = DqliteQuery(unsafeSQL: "SELECT $2 AS \"2\", $1 AS \"1\"", isReadOnly: true)
+        query.bindings.append(argument2)
+        query.bindings.append(argument1)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+
+    @discardableResult
+    mutating func styleNumbersAroundList(
+        price: Double, pages: Int, ids: [Int],
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "UPDATE book SET pages = :_2 WHERE id IN (", isReadOnly: false)
+        query.bindings.append(pages)
+        query.append(list: ids)
+        query.sql += ") AND price > ? AND author <> :_2"
+        query.bindings.append(price)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    mutating func styleListTwice(
+        people: [Int], price: Double,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT id FROM book WHERE (author IN (", isReadOnly: true)
+        query.append(list: people)
+        query.sql += ") OR translator IN ("
+        query.append(list: people)
+        query.sql += ")) AND price > :price"
+        query.bindings.append(price)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    @discardableResult
+    mutating func styleNumbersInRows(
+        _ rows: [(book: Int, id: String)], reader: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO loan (id, book, reader) ", isReadOnly: false)
+        query.append(rows: rows, "(?, ?, ?)", ifEmpty: "SELECT NULL, NULL, NULL WHERE 0") { bindings, row in
+            bindings.append(row.id)
+            bindings.append(row.book)
+            bindings.append(row.id)
+        }
+        query.sql += " ON CONFLICT DO UPDATE SET reader = :_3 || :_3"
+        query.bindings.append(reader)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+}

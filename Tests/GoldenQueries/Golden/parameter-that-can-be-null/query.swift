@@ -16,3 +16,18 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func booksOfCountry(
+        country: String?,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT b.title FROM book b JOIN author a ON a.id = b.author WHERE :country IS NULL OR a.country = :country
+                """, isReadOnly: true)
+        query.bindings.append(country)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

@@ -19,3 +19,23 @@ extension DqliteQueryable {
         _ = try await self.execute(query_, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func reservedParameters(
+        query: String, line: Int?, options: Double, `in`: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query_ = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET title = :query, pages = :line, price = :options WHERE id = :in
+                """, isReadOnly: false)
+        query_.bindings.append(query)
+        query_.bindings.append(line)
+        query_.bindings.append(options)
+        query_.bindings.append(`in`)
+        return self.add(query_, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

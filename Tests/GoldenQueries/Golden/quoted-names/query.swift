@@ -33,3 +33,16 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func quotedNames(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[QuotedNamesRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT "title", [price], `pages` FROM "book" WHERE "title" = 'it''s' OR title = '""\"' OR title = '\\'
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -17,3 +17,19 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func numbers(
+        last: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                WITH RECURSIVE counter (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM counter WHERE n < :last)
+                SELECT n FROM counter
+                """, isReadOnly: true)
+        query.bindings.append(last)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

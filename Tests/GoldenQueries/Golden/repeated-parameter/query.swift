@@ -33,3 +33,19 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func peopleOfBook(
+        book: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[PeopleOfBookRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id, name FROM author
+                WHERE id = (SELECT author FROM book WHERE id = :book) OR id = (SELECT translator FROM book WHERE id = :book)
+                """, isReadOnly: true)
+        query.bindings.append(book)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

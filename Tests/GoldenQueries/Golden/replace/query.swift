@@ -14,3 +14,18 @@ extension DqliteQueryable {
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func replaceTag(
+        book: Int, name: String,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(unsafeSQL: "REPLACE INTO tag (book, name) VALUES (:book, :name)", isReadOnly: false)
+        query.bindings.append(book)
+        query.bindings.append(name)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

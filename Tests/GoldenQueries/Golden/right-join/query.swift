@@ -30,3 +30,16 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func rightJoin(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[RightJoinRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a.name, b.title FROM book b RIGHT JOIN author a ON b.author = a.id
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

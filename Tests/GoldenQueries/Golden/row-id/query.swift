@@ -29,3 +29,15 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func rowIDs(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[RowIDsRow]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT rowid, title FROM book WHERE rowid = :id", isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -26,3 +26,15 @@ extension DqliteQueryable {
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func titleRow(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<TitleRow> {
+        var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id = :id", isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+}

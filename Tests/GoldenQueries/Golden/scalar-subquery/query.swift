@@ -37,3 +37,20 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func scalarSubquery(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[ScalarSubqueryRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT name, (SELECT count(*) FROM book WHERE author = author.id) AS books,
+                    (SELECT title FROM book WHERE author = author.id ORDER BY added DESC LIMIT 1) AS newest
+                FROM author WHERE id = :id
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -37,3 +37,20 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func selfJoin(
+        book: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[SelfJoinRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT b.title, a.name AS author, t.name AS translator
+                FROM book b JOIN author a ON a.id = b.author LEFT JOIN author t ON t.id = b.translator
+                WHERE b.id = :book
+                """, isReadOnly: true)
+        query.bindings.append(book)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

@@ -27,3 +27,31 @@ extension DqliteQueryable {
         return try await self.value(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func firstOfSeveral(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        let query = DqliteQuery(unsafeSQL: "SELECT 1", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+
+    @discardableResult
+    mutating func secondOfSeveral(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        let query = DqliteQuery(unsafeSQL: "DELETE FROM tag WHERE book = 1", isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    mutating func thirdOfSeveral(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<String> {
+        let query = DqliteQuery(unsafeSQL: "SELECT 'three'", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+}

@@ -39,3 +39,25 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func bookSummary(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<BookSummary> {
+        var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE id = :id", isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+
+    mutating func bookSummaries(
+        author: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[BookSummary]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE author = :author", isReadOnly: true)
+        query.bindings.append(author)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

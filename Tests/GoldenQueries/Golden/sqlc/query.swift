@@ -158,3 +158,94 @@ extension DqliteQueryable {
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func CreateAuthor(
+        name: String, country: String?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name, country) VALUES (?, ?)", isReadOnly: false)
+        query.bindings.append(name)
+        query.bindings.append(country)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
+    }
+
+    @discardableResult
+    mutating func RenameAuthor(
+        newName: String, country: String?, id: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<DqliteExecuteResult> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE author SET name = :new_name, country = :country WHERE id = @id
+                """, isReadOnly: false)
+        query.bindings.append(newName)
+        query.bindings.append(country)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { $0.result }
+    }
+
+    mutating func ListBooks(
+        authors: [Int], except: Int, pages: Int?,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id FROM book
+                WHERE author IN (
+                """, isReadOnly: true)
+        query.append(list: authors)
+        query.sql += ") AND id NOT IN (?)\n    AND (:_3 IS NULL OR pages > :_3)"
+        query.bindings.append(except)
+        query.bindings.append(pages)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    @discardableResult
+    mutating func SetPages(
+        id: Int, pages: Int?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "UPDATE book SET pages = ?2 WHERE id = ?1", isReadOnly: false)
+        query.bindings.append(id)
+        query.bindings.append(pages)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    @discardableResult
+    mutating func CopyTags(
+        _ rows: [(book: Int, name: String)],
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(unsafeSQL: "INSERT OR IGNORE INTO tag (book, name) ", isReadOnly: false)
+        query.append(rows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+            bindings.append(row.book)
+            bindings.append(row.name)
+        }
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    mutating func BookWithPeople(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<BookWithPeopleRow?> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT b.title, author.id, author.name, author.born, author.country, b.price, t.id, t.name, t.born, t.country
+                FROM book b JOIN author ON author.id = b.author LEFT JOIN author t ON t.id = b.translator WHERE b.id = ?
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.optionalRecord() }
+    }
+}

@@ -993,3 +993,585 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func documentation1(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation1Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT x, y, row_number() OVER (ORDER BY y) AS row_number FROM t0 ORDER BY x
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation2(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation2Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT x, y, row_number() OVER win1, rank() OVER win2
+                FROM t0
+                WINDOW win1 AS (ORDER BY y RANGE BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW),
+                       win2 AS (PARTITION BY y ORDER BY x)
+                ORDER BY x
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation3(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation3Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a, b, group_concat(b, '.') OVER (
+                  ORDER BY a ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING
+                ) AS group_concat FROM t1
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation4(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation4Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT c, a, b, group_concat(b, '.') OVER (
+                  PARTITION BY c ORDER BY a RANGE BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING
+                ) AS group_concat
+                FROM t1 ORDER BY c, a
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation5(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation5Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a, b, c,
+                       group_concat(b, '.') OVER (ORDER BY c) AS group_concat
+                FROM t1 ORDER BY a
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation6(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation6Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT c, a, b, group_concat(b, '.') FILTER (WHERE c!='two') OVER (
+                  ORDER BY a
+                ) AS group_concat
+                FROM t1 ORDER BY a
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation7(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String?]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT group_concat(b, '.') OVER (
+                  ORDER BY c GROUPS BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW EXCLUDE TIES
+                ) AS ties
+                FROM t1 ORDER BY c, a
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation8(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation8Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a AS a,
+                       row_number() OVER win AS row_number,
+                       rank() OVER win AS rank,
+                       dense_rank() OVER win AS dense_rank,
+                       percent_rank() OVER win AS percent_rank,
+                       cume_dist() OVER win AS cume_dist
+                FROM t2
+                WINDOW win AS (ORDER BY a)
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation9(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation9Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a AS a,
+                       b AS b,
+                       ntile(2) OVER win AS ntile_2,
+                       ntile(4) OVER win AS ntile_4
+                FROM t2
+                WINDOW win AS (ORDER BY a)
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation10(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation10Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT b AS b,
+                       lead(b, 2, 'n/a') OVER win AS lead,
+                       lag(b) OVER win AS lag,
+                       first_value(b) OVER win AS first_value,
+                       last_value(b) OVER win AS last_value,
+                       nth_value(b, 3) OVER win AS nth_value_3
+                FROM t1
+                WINDOW win AS (ORDER BY b ROWS BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW)
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    @discardableResult
+    mutating func documentation11(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO vocabulary(word) VALUES('jovial')
+                  ON CONFLICT(word) DO UPDATE SET count=count+1
+                """, isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    @discardableResult
+    mutating func documentation12(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO phonebook(name,phonenumber) VALUES('Alice','704-555-1212')
+                  ON CONFLICT(name) DO UPDATE SET phonenumber=excluded.phonenumber
+                """, isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    @discardableResult
+    mutating func documentation13(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO phonebook2(name,phonenumber,validDate)
+                  VALUES('Alice','704-555-1212','2018-05-08')
+                  ON CONFLICT(name) DO UPDATE SET
+                    phonenumber=excluded.phonenumber,
+                    validDate=excluded.validDate
+                  WHERE excluded.validDate>phonebook2.validDate
+                """, isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    @discardableResult
+    mutating func documentation14(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO t0 (x, y) SELECT a, b FROM t2 WHERE true ON CONFLICT(x) DO UPDATE SET y=excluded.y
+                """, isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    @discardableResult
+    mutating func documentation15(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE inventory
+                   SET quantity = quantity - daily.amt
+                  FROM (SELECT sum(quantity) AS amt, itemId FROM sales GROUP BY 2) AS daily
+                 WHERE inventory.itemId = daily.itemId
+                """, isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+
+    @discardableResult
+    mutating func documentation16(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Documentation16Row> {
+        let query = DqliteQuery(unsafeSQL: "INSERT INTO t3(c) VALUES(random()) RETURNING a, b, c", isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+
+    mutating func documentation17(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                WITH RECURSIVE
+                  cnt(x) AS (VALUES(1) UNION ALL SELECT x+1 FROM cnt WHERE x<1000000)
+                SELECT x FROM cnt
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation18(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                WITH RECURSIVE
+                  cnt(x) AS (
+                     SELECT 1
+                     UNION ALL
+                     SELECT x+1 FROM cnt
+                      LIMIT 1000000
+                  )
+                SELECT x FROM cnt
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation19(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Double?> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                WITH RECURSIVE
+                  works_for_alice(n) AS (
+                    VALUES('Alice')
+                    UNION
+                    SELECT name FROM org, works_for_alice
+                     WHERE org.boss=works_for_alice.n
+                  )
+                SELECT avg(height) FROM org
+                 WHERE org.name IN works_for_alice
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+
+    mutating func documentation20(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                WITH RECURSIVE
+                  parent_of(name, parent) AS
+                    (SELECT name, mom FROM family UNION SELECT name, dad FROM family),
+                  ancestor_of_alice(name) AS
+                    (SELECT parent FROM parent_of WHERE name='Alice'
+                     UNION ALL
+                     SELECT parent FROM parent_of JOIN ancestor_of_alice USING(name))
+                SELECT family.name FROM ancestor_of_alice, family
+                 WHERE ancestor_of_alice.name=family.name
+                   AND died IS NULL
+                 ORDER BY born
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation21(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Int?]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                WITH RECURSIVE nodes(x) AS (
+                   SELECT 59
+                   UNION
+                   SELECT aa FROM edge JOIN nodes ON bb=x
+                   UNION
+                   SELECT bb FROM edge JOIN nodes ON aa=x
+                )
+                SELECT x FROM nodes
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation22(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String?]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                WITH RECURSIVE
+                  under_alice(name,level) AS (
+                    VALUES('Alice',0)
+                    UNION ALL
+                    SELECT org.name, under_alice.level+1
+                      FROM org JOIN under_alice ON org.boss=under_alice.name
+                     ORDER BY 2
+                  )
+                SELECT substr('..........',1,level*3) || name FROM under_alice
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation23(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<String?> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                WITH RECURSIVE
+                  xaxis(x) AS (VALUES(-2.0) UNION ALL SELECT x+0.05 FROM xaxis WHERE x<1.2),
+                  yaxis(y) AS (VALUES(-1.0) UNION ALL SELECT y+0.1 FROM yaxis WHERE y<1.0),
+                  m(iter, cx, cy, x, y) AS (
+                    SELECT 0, x, y, 0.0, 0.0 FROM xaxis, yaxis
+                    UNION ALL
+                    SELECT iter+1, cx, cy, x*x-y*y + cx, 2.0*x*y + cy FROM m
+                     WHERE (x*x + y*y) < 4.0 AND iter<28
+                  ),
+                  m2(iter, cx, cy) AS (
+                    SELECT max(iter), cx, cy FROM m GROUP BY cx, cy
+                  ),
+                  a(t) AS (
+                    SELECT group_concat( substr(' .+*#', 1+min(iter/7,4), 1), '')
+                    FROM m2 GROUP BY cy
+                  )
+                SELECT group_concat(rtrim(t),x'0a') FROM a
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+
+    mutating func documentation24(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String?]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT DISTINCT user.name
+                  FROM user, json_each(user.phone)
+                 WHERE json_each.value LIKE '704-%'
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation25(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String?]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT name FROM user WHERE phone LIKE '704-%'
+                UNION
+                SELECT user.name
+                  FROM user, json_each(user.phone)
+                 WHERE json_valid(user.phone)
+                   AND json_each.value LIKE '704-%'
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation26(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation26Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT big.rowid, fullkey, value
+                  FROM big, json_tree(big.json)
+                 WHERE json_tree.type NOT IN ('object','array')
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation27(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation27Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT big.rowid, fullkey, atom
+                  FROM big, json_tree(big.json)
+                 WHERE atom IS NOT NULL
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation28(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[DqliteValue]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT DISTINCT json_extract(big.json,'$.id')
+                  FROM big, json_tree(big.json,'$.partlist')
+                 WHERE json_tree.key='uuid'
+                   AND json_tree.value='6fa5181e-5721-11e5-a04e-57f3d7b32808'
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation29(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<DqliteValue> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT json_extract('{"a":2,"c":[4,5,{"f":7}]}', '$.c[2].f')
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+
+    mutating func documentation30(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<String?> {
+        let query = DqliteQuery(unsafeSQL: "SELECT '{\"a\":2,\"c\":[4,5,{\"f\":7}]}' -> '$.c[2]'", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+
+    mutating func documentation31(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<String> {
+        let query = DqliteQuery(unsafeSQL: "SELECT json_insert('{\"a\":2,\"c\":4}', '$.e', 99)", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+
+    mutating func documentation32(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int?> {
+        let query = DqliteQuery(unsafeSQL: "SELECT json_array_length('{\"one\":[1,2,3]}', '$.one')", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+
+    mutating func documentation33(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation33Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT sender, title, body FROM email WHERE email MATCH 'fts5'
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation34(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation34Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT sender, title, body FROM email WHERE email = 'fts5'
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation35(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation35Row]> {
+        let query = DqliteQuery(unsafeSQL: "SELECT sender, title, body FROM email('fts5')", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation36(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation36Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT sender, title, body FROM email WHERE email MATCH 'fts5' ORDER BY rank
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation37(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String?]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT highlight(email, 2, '<b>', '</b>') FROM email('fts5')
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+
+    mutating func documentation38(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation38Row]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT sender, title, body FROM email WHERE email MATCH 'fts5' ORDER BY bm25(email, 10.0, 5.0)
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    @discardableResult
+    mutating func documentation39(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        let query = DqliteQuery(unsafeSQL: "INSERT INTO email(email) VALUES('optimize')", isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    @discardableResult
+    mutating func documentation40(
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO email(email, rank) VALUES('rank', 'bm25(10.0, 5.0)')
+                """, isReadOnly: false)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    mutating func documentation41(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation41Row]> {
+        let query = DqliteQuery(unsafeSQL: "SELECT a, b, max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation42(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation42Row]> {
+        let query = DqliteQuery(unsafeSQL: "SELECT a, b, min(c), max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+
+    mutating func documentation43(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[Documentation43Row]> {
+        let query = DqliteQuery(unsafeSQL: "VALUES(1,2,3),(4,5,6)", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

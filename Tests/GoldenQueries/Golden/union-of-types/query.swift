@@ -15,3 +15,17 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    /// A value can be an integer or text, so there is no Swift type for it.
+    mutating func unionOfTypes(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[DqliteValue]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id AS value FROM author UNION ALL SELECT title FROM book
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

@@ -35,3 +35,16 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func unionOfNames(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[UnionOfNamesRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT name, born FROM author UNION SELECT title, NULL FROM book ORDER BY 1
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

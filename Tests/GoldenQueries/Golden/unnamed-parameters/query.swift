@@ -18,3 +18,20 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func unnamedParameters(
+        author: Int, price: Double, price2: Double,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT title FROM book WHERE author = ? AND price < ? AND price > ?
+                """, isReadOnly: true)
+        query.bindings.append(author)
+        query.bindings.append(price)
+        query.bindings.append(price2)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

@@ -38,3 +38,18 @@ extension DqliteQueryable {
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func untypedColumns(
+        id: String,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<UntypedColumnsRow?> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT fee, note, settings, days FROM loan WHERE id = :id
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.optionalRecord() }
+    }
+}

@@ -17,3 +17,21 @@ extension DqliteQueryable {
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func updateFrom(
+        author: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET price = price + s.count FROM (SELECT book, count(*) AS count FROM tag GROUP BY book) AS s
+                WHERE s.book = book.id AND book.author = :author
+                """, isReadOnly: false)
+        query.bindings.append(author)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

@@ -35,3 +35,20 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func updateReturning(
+        author: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[UpdateReturningRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET pages = pages + 1 WHERE author = :author RETURNING id, pages, price * 2 AS double
+                """, isReadOnly: false)
+        query.bindings.append(author)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

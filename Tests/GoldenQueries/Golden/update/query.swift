@@ -19,3 +19,22 @@ extension DqliteQueryable {
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func updatePrice(
+        factor: Double, translator: Int?, id: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET price = price * :factor, translator = :translator WHERE id = :id
+                """, isReadOnly: false)
+        query.bindings.append(factor)
+        query.bindings.append(translator)
+        query.bindings.append(id)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+}

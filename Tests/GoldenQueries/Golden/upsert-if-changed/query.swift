@@ -21,3 +21,25 @@ extension DqliteQueryable {
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func setTranslator(
+        id: Int, title: String, author: Int, price: Double, translator: Int?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO book (id, title, author, price, translator) VALUES (:id, :title, :author, :price, :translator)
+                ON CONFLICT (id) DO UPDATE SET translator = excluded.translator WHERE book.translator IS NOT excluded.translator
+                """, isReadOnly: false)
+        query.bindings.append(id)
+        query.bindings.append(title)
+        query.bindings.append(author)
+        query.bindings.append(price)
+        query.bindings.append(translator)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+}

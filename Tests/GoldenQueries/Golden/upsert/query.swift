@@ -42,3 +42,24 @@ extension DqliteQueryable {
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func upsert(
+        id: String, book: Int, reader: String, due: Date?,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<UpsertRow> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO loan (id, book, reader, due) VALUES (:id, :book, :reader, :due)
+                ON CONFLICT (book) DO UPDATE SET due = max(due, excluded.due) RETURNING due, reader
+                """, isReadOnly: false)
+        query.bindings.append(id)
+        query.bindings.append(book)
+        query.bindings.append(reader)
+        query.bindings.append(due)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { try $0.record() }
+    }
+}

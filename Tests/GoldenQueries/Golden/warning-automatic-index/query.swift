@@ -32,3 +32,18 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func warningAutomaticIndex(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[WarningAutomaticIndexRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT a.name, b.title FROM author a LEFT JOIN book b ON b.translator = a.id WHERE a.id > :id
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

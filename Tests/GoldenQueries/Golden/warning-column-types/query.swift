@@ -126,3 +126,42 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func eventWithWarnings(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<EventWithWarningsRow?> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT id, seconds, day, precise, iso, julian, empty, token, done, created, price, as_text, other_unit, right_date, right_seconds, right_price, accepted FROM event WHERE id = :id
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.optionalRecord() }
+    }
+
+    mutating func eventTotal(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Decimal> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT total(price) AS total FROM event WHERE seconds IS NULL
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+
+    mutating func eventTexts(
+        words: String,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[EventTextsRow]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT event, typed FROM event_text WHERE event_text MATCH :words
+                """, isReadOnly: true)
+        query.bindings.append(words)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

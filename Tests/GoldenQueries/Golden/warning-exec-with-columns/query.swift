@@ -26,3 +26,29 @@ extension DqliteQueryable {
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
+
+extension DqliteBatch {
+    mutating func execWithColumns(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        let query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id = 1", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    @discardableResult
+    mutating func execWithReturning(
+        pages: Int?, author: Int,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Int> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                UPDATE book SET pages = :pages WHERE author = :author RETURNING id
+                """, isReadOnly: false)
+        query.bindings.append(pages)
+        query.bindings.append(author)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { Int($0.result.changes) }
+    }
+}

@@ -17,3 +17,19 @@ extension DqliteQueryable {
         return try await self.optionalValue(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func misplacedAnnotations(
+        id: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<String?> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT title FROM book
+                WHERE id = :id
+                """, isReadOnly: true)
+        query.bindings.append(id)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.optionalValue() }
+    }
+}

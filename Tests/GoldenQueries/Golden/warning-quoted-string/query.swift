@@ -14,3 +14,16 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func frenchAuthors(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT "name" FROM author WHERE "country" = "France" OR name IN ("1", "it's")
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

@@ -11,3 +11,13 @@ extension DqliteQueryable {
         return try await self.value(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func warningScanOfAggregate(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<Double?> {
+        let query = DqliteQuery(unsafeSQL: "SELECT sum(price) FROM book LIMIT 1", isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.value() }
+    }
+}

@@ -13,3 +13,15 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func warningScan(
+        price: Double,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE price > :price", isReadOnly: true)
+        query.bindings.append(price)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

@@ -16,3 +16,18 @@ extension DqliteQueryable {
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func warningSort(
+        author: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[String]> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                SELECT title FROM book WHERE author = :author ORDER BY title
+                """, isReadOnly: true)
+        query.bindings.append(author)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.values() }
+    }
+}

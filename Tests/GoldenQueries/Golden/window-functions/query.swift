@@ -44,3 +44,18 @@ extension DqliteQueryable {
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    mutating func windowFunctions(
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<[WindowFunctionsRow]> {
+        let query = DqliteQuery(
+            unsafeSQL: """
+                SELECT title, row_number() OVER w AS number, lag(title) OVER w AS previous, sum(price) OVER w AS sum,
+                    first_value(price) OVER w AS first, ntile(4) OVER w AS quarter
+                FROM book WINDOW w AS (PARTITION BY author ORDER BY added)
+                """, isReadOnly: true)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.records() }
+    }
+}

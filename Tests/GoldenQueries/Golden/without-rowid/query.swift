@@ -47,3 +47,32 @@ extension DqliteQueryable {
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
+
+extension DqliteBatch {
+    @discardableResult
+    mutating func addCity(
+        code: Int, name: String?, area: Double,
+        requiringChanges callChanges: Int? = nil,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<()> {
+        var query = DqliteQuery(
+            unsafeSQL: """
+                INSERT INTO city (code, name, area) VALUES (:code, :name, :area)
+                """, isReadOnly: false)
+        query.bindings.append(code)
+        query.bindings.append(name)
+        query.bindings.append(area)
+        return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
+            .map { _ in () }
+    }
+
+    mutating func cityWithCode(
+        code: Int,
+        file callFile: String = #fileID, line callLine: Int = #line
+    ) -> DqliteBatchStatement<CityWithCodeRow?> {
+        var query = DqliteQuery(unsafeSQL: "SELECT name, code, area FROM city WHERE code = :code", isReadOnly: true)
+        query.bindings.append(code)
+        return self.add(query, file: callFile, line: callLine)
+            .map { try $0.optionalRecord() }
+    }
+}
