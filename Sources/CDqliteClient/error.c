@@ -23,6 +23,7 @@ int dqlc_fail(struct dqlc_error *error, int code, const char *format, ...) {
     error->sqlite_code = 0;
     error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
     error->is_mismatch = false;
+    error->failed_statement = 0;
     return code;
 }
 
@@ -54,6 +55,7 @@ int dqlc_fail_remotely(struct dqlc_error *error, const Dqlite__FailureResponse *
     dqlc_fail(error, code, "%s%s", failure->message, advice);
     // A node uses the code 0 for SQL without a statement, but programs expect that 0 means success.
     error->sqlite_code = failure->code == 0 || failure->code > INT_MAX ? 1 : (int)failure->code;
+    error->failed_statement = failure->failed_statement;
     switch (failure->outcome) {
     case DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_NOT_COMMITTED:
         break;

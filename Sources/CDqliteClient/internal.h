@@ -45,6 +45,8 @@ struct dqlc_error {
     int outcome;
     // Whether the client and the node do not fit together, for example because of their certificates.
     bool is_mismatch;
+    // The position of the statement of a batch that has failed, from 1 on, or 0.
+    uint64_t failed_statement;
     char message[1024];
 };
 
@@ -178,6 +180,8 @@ bool dqlc_link_flush(struct dqlc_link *link);
 struct pollfd dqlc_link_pollfd(const struct dqlc_link *link);
 // Every bytes field of a response is followed by a NUL, and all of its parts come from malloc().
 void dqlc_response_free(Dqlite__Response *response);
+// Decodes rows in the same way, and subtracts their size from `*memory`. Returns NULL if they are invalid or too large.
+Dqlite__RowsResponse *dqlc_rows_decode(const ProtobufCBinaryData *bytes, size_t *memory);
 
 // MARK: sql.c
 
@@ -384,6 +388,10 @@ struct dqlite_client_stmt {
     dqlite_client_stmt *next_reader;
 };
 
+// Fails unless all parameters are set.
+int dqlc_check_parameters(const dqlite_client_stmt *stmt, struct dqlc_error *error);
+// Ends the call unless a part of a result consists of whole rows with known types.
+int dqlc_check_rows(dqlite_client *client, const Dqlite__RowsResponse *rows, size_t column_count);
 // Fails unless the statement can run. Starts the call's time limit.
 int dqlc_enter_statement(dqlite_client_stmt *stmt);
 void dqlc_free_columns(dqlite_client_stmt *stmt);

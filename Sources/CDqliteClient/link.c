@@ -120,6 +120,14 @@ void dqlc_response_free(Dqlite__Response *response) {
     if (response) dqlite__response__free_unpacked(response, &allocator);
 }
 
+Dqlite__RowsResponse *dqlc_rows_decode(const ProtobufCBinaryData *bytes, size_t *memory) {
+    struct budget budget = {.bytes = *memory};
+    ProtobufCAllocator allocator = {allocate, deallocate, &budget};
+    Dqlite__RowsResponse *rows = dqlite__rows_response__unpack(&allocator, bytes->len, bytes->data);
+    *memory = budget.bytes;
+    return rows;
+}
+
 static int decode(struct dqlc_link *link, Dqlite__Response **response, struct dqlc_error *error) {
     struct dqlc_buffer *input = &link->input;
     size_t available = input->end - input->start, size = 0, prefix = 0;

@@ -108,6 +108,12 @@ static int ask_for_receipt(
     request.session_id = 0;
     request.in_transaction = request.sends_heartbeats = false;
     if (!client->link->knows_resolve) {
+        // Such a node knows no batches, but returns their receipts for any query.
+        Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
+        if (request.body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH) {
+            request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
+            request.query_sql = &query;
+        }
         request.resolve_after = origin.floor > 0 ? origin.floor : 1;
         return exchange(client, &request, response);
     }

@@ -48,20 +48,24 @@ static int end(dqlite_client_stmt *stmt, int status) {
     return status;
 }
 
-// Checks a part that has arrived, and notes whether it is the last one.
-static int check_part(dqlite_client_stmt *stmt, const Dqlite__RowsResponse *rows) {
-    stmt->client->receiver = rows->more ? stmt : NULL;
-    if (stmt->column_count == 0 ? rows->n_values > 0 : rows->n_values % stmt->column_count != 0) {
-        return dqlc_reject(stmt->client, "a part of a result ends inside a row");
+int dqlc_check_rows(dqlite_client *client, const Dqlite__RowsResponse *rows, size_t column_count) {
+    if (column_count == 0 ? rows->n_values > 0 : rows->n_values % column_count != 0) {
+        return dqlc_reject(client, "a part of a result ends inside a row");
     }
     for (size_t index = 0; index < rows->n_values; index++) {
         const Dqlite__Value *value = rows->values[index];
         bool is_unknown = value->kind_case == DQLITE__VALUE__KIND__NOT_SET && value->base.n_unknown_fields > 0;
         if (is_unknown || value->kind_case > DQLITE__VALUE__KIND_NULL) {
-            return dqlc_reject(stmt->client, "a result contains a value of an unknown type");
+            return dqlc_reject(client, "a result contains a value of an unknown type");
         }
     }
     return DQLITE_CLIENT_OK;
+}
+
+// Checks a part that has arrived, and notes whether it is the last one.
+static int check_part(dqlite_client_stmt *stmt, const Dqlite__RowsResponse *rows) {
+    stmt->client->receiver = rows->more ? stmt : NULL;
+    return dqlc_check_rows(stmt->client, rows, stmt->column_count);
 }
 
 static int start(dqlite_client_stmt *stmt) {

@@ -39,17 +39,22 @@ int dqlite_client_exec(dqlite_client *client, const char *sql) {
     return execute(client, &exec, traits);
 }
 
+int dqlc_check_parameters(const dqlite_client_stmt *stmt, struct dqlc_error *error) {
+    for (size_t index = 0; index < stmt->parameter_count; index++) {
+        if (stmt->parameters[index]) continue;
+        return dqlc_fail(error, DQLITE_CLIENT_MISUSE, "parameter %zu is not set; bind it", index + 1);
+    }
+    return DQLITE_CLIENT_OK;
+}
+
 int dqlc_enter_statement(dqlite_client_stmt *stmt) {
     if (stmt->part) {
         return dqlc_fail(
             &stmt->client->error, DQLITE_CLIENT_MISUSE,
             "the rows of this statement are still being read; step to their end, or reset the statement");
     }
-    for (size_t index = 0; index < stmt->parameter_count; index++) {
-        if (stmt->parameters[index]) continue;
-        return dqlc_fail(&stmt->client->error, DQLITE_CLIENT_MISUSE, "parameter %zu is not set; bind it", index + 1);
-    }
-    return dqlc_enter(stmt->client);
+    int status = dqlc_check_parameters(stmt, &stmt->client->error);
+    return status == DQLITE_CLIENT_OK ? dqlc_enter(stmt->client) : status;
 }
 
 int dqlite_client_execute(dqlite_client_stmt *stmt) {

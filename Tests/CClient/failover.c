@@ -4,7 +4,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-enum { WRITERS = 4, KILLS = 10, MAXIMUM_WRITES = 1 << 20, ACKNOWLEDGED = DQLITE_CLIENT_COMMITTED };
+enum { WRITERS = 5, KILLS = 10, MAXIMUM_WRITES = 1 << 20, ACKNOWLEDGED = DQLITE_CLIENT_COMMITTED };
 
 static const char *addresses;
 static atomic_bool is_done;
@@ -16,15 +16,22 @@ static void *write_until_done(void *argument) {
     bool uses_transactions = writer % 2;
     dqlite_client *client = open_patiently(addresses, "counter");
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_HEARTBEATS, writer == 1));
-    bool returns_rows = writer == 2;
+    bool returns_rows = writer == 2 || writer == 4;
     dqlite_client_stmt *insert = prepare(
         client, returns_rows ? "INSERT INTO increment VALUES (?) RETURNING id" : "INSERT INTO increment VALUES (?)");
+    dqlite_client_batch *batch;
+    OK(dqlite_client_batch_new(client, &batch));
     while (!is_done) {
         int id = ++last_write;
         CHECK(id < MAXIMUM_WRITES);
         OK(dqlite_client_bind_int64(insert, 1, id));
         int status = uses_transactions ? dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE) : DQLITE_CLIENT_OK;
-        if (returns_rows) {
+        if (writer == 4) {
+            dqlite_client_batch_clear(batch);
+            OK(dqlite_client_batch_add(batch, insert, 1));
+            OK(dqlite_client_batch_run(batch));
+            CHECK(dqlite_client_column_int64(dqlite_client_batch_row(batch, 0, 0), 0) == id);
+        } else if (returns_rows) {
             ROW(insert);
             CHECK(dqlite_client_column_int64(insert, 0) == id);
             DONE(insert);
@@ -38,6 +45,7 @@ static void *write_until_done(void *argument) {
         // Only a transaction that was open when its leader died fails, and then it is certainly not committed.
         CHECK_CLIENT(status == DQLITE_CLIENT_OK || (uses_transactions && dqlite_client_error_is_temporary(client)));
     }
+    dqlite_client_batch_free(batch);
     dqlite_client_finalize(insert);
     dqlite_client_close(client);
     return NULL;

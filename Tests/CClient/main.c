@@ -74,6 +74,7 @@ int main(int argc, char **argv) {
     } else if (argc == 3 && strcmp(argv[1], "statements") == 0) {
         test_statements(argv[2]);
         test_reading(argv[2]);
+        test_batches(argv[2]);
         test_processes(argv[2]);
         test_live(argv[2], false);
     } else if (argc == 3 && strcmp(argv[1], "failover") == 0) {

@@ -35,6 +35,7 @@ void test_mocks(void);
 void test_polling(void);
 void test_statements(const char *addresses);
 void test_reading(const char *addresses);
+void test_batches(const char *addresses);
 void test_processes(const char *addresses);
 void test_live(const char *addresses, bool has_faults);
 void test_failover(const char *addresses);

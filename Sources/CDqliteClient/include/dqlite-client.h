@@ -49,6 +49,8 @@ DQLITE_CLIENT_API const char *dqlite_client_version(void);
 typedef struct dqlite_client dqlite_client;
 // A prepared statement with its parameters and its current row.
 typedef struct dqlite_client_stmt dqlite_client_stmt;
+// Statements that run together, and their results.
+typedef struct dqlite_client_batch dqlite_client_batch;
 // A list of the members of a cluster.
 typedef struct dqlite_client_members dqlite_client_members;
 
@@ -295,6 +297,44 @@ enum {
 
 // Returns the state as of the last call. This function does not ask the node.
 DQLITE_CLIENT_API int dqlite_client_transaction_state(const dqlite_client *client);
+
+// MARK: Batches
+//
+// A batch runs up to 10,000 statements in one round trip, all or nothing. The client repeats it, and asks for its lost
+// results, as for a single write. In a transaction, it runs in a savepoint. The first statement has the index 0.
+
+enum {
+    // For dqlite_client_batch_add(): the statement may change any number of rows.
+    DQLITE_CLIENT_ANY_CHANGES = -1,
+    // The result of dqlite_client_error_sqlite_code() if a statement has changed another number of rows.
+    DQLITE_CLIENT_UNEXPECTED_CHANGES = 1043
+};
+
+// Stores an empty batch in `*batch`, or NULL if the call fails. Free it before or after you close the client.
+DQLITE_CLIENT_API int dqlite_client_batch_new(dqlite_client *client, dqlite_client_batch **batch);
+// Frees a batch and its results. Does nothing if `batch` is NULL.
+DQLITE_CLIENT_API void dqlite_client_batch_free(dqlite_client_batch *batch);
+// Removes all statements and results.
+DQLITE_CLIENT_API void dqlite_client_batch_clear(dqlite_client_batch *batch);
+
+// Adds a copy of a statement with its current parameters. The batch fails unless the statement itself inserts, updates,
+// or deletes exactly `required_changes` rows.
+DQLITE_CLIENT_API int
+dqlite_client_batch_add(dqlite_client_batch *batch, const dqlite_client_stmt *stmt, int64_t required_changes);
+
+// Runs the statements, and replaces the results. Their rows may have 16 MiB together, and need up to 256 MiB of memory.
+DQLITE_CLIENT_API int dqlite_client_batch_run(dqlite_client_batch *batch);
+// Returns the index of the statement because of which the last run has failed, or -1 if there is no single one.
+DQLITE_CLIENT_API int dqlite_client_batch_failed_statement(const dqlite_client_batch *batch);
+
+// These functions return a result of a statement in the last run, or 0 if there is none.
+DQLITE_CLIENT_API int64_t dqlite_client_batch_changes(const dqlite_client_batch *batch, int index);
+DQLITE_CLIENT_API int64_t dqlite_client_batch_last_insert_rowid(const dqlite_client_batch *batch, int index);
+DQLITE_CLIENT_API int64_t dqlite_client_batch_row_count(const dqlite_client_batch *batch, int index);
+// Returns a row of a statement, from 0 on, for the functions dqlite_client_column_*(), or NULL if there is no such row.
+// The handle is valid until the next call that takes the batch without `const`. The bytes of its values remain valid
+// until the batch runs again, or is cleared or freed.
+DQLITE_CLIENT_API const dqlite_client_stmt *dqlite_client_batch_row(dqlite_client_batch *batch, int index, int64_t row);
 
 // MARK: Local reads and live queries
 

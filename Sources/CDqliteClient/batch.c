@@ -1,0 +1,189 @@
+// Atomic batches. See AtomicBatchRequest in docs/protocol.md.
+#include "internal.h"
+
+// The columns in the result of a batch.
+enum { CHANGES, ROWID, ROWS, COLUMNS };
+// The memory for the decoded rows of a batch.
+enum { MAXIMUM_ROWS = 256 << 20 };
+
+struct output {
+    int64_t changes, last_insert_rowid;
+    // NULL for a statement without columns.
+    Dqlite__RowsResponse *rows;
+};
+
+struct dqlite_client_batch {
+    dqlite_client *client;
+    Dqlite__BatchStatement **statements;
+    size_t count, capacity;
+    // The outputs of the last run, which belong to the first statements.
+    struct output *outputs;
+    size_t output_count;
+    int failed_statement;
+    // The row that dqlite_client_batch_row() has returned.
+    dqlite_client_stmt row;
+    Dqlite__Response part;
+};
+
+int dqlite_client_batch_new(dqlite_client *client, dqlite_client_batch **batch) {
+    *batch = calloc(1, sizeof **batch);
+    if (!*batch) return dqlc_fail_memory(&client->error);
+    (*batch)->client = client;
+    (*batch)->failed_statement = -1;
+    client->references++;
+    return DQLITE_CLIENT_OK;
+}
+
+static void forget_outputs(dqlite_client_batch *batch) {
+    while (batch->output_count > 0) {
+        Dqlite__RowsResponse *rows = batch->outputs[--batch->output_count].rows;
+        if (rows) dqlite__rows_response__free_unpacked(rows, NULL);
+    }
+    free(batch->outputs);
+    batch->outputs = NULL;
+    batch->row.part = NULL;
+    batch->row.column_count = 0;
+    batch->failed_statement = -1;
+}
+
+void dqlite_client_batch_clear(dqlite_client_batch *batch) {
+    forget_outputs(batch);
+    while (batch->count > 0) dqlite__batch_statement__free_unpacked(batch->statements[--batch->count], NULL);
+}
+
+void dqlite_client_batch_free(dqlite_client_batch *batch) {
+    if (!batch) return;
+    dqlite_client_batch_clear(batch);
+    dqlc_release(batch->client);
+    free(batch->statements);
+    free(batch);
+}
+
+// Returns a deep copy, or NULL without memory.
+static Dqlite__BatchStatement *copy(const Dqlite__BatchStatement *statement) {
+    uint8_t *bytes = malloc(dqlite__batch_statement__get_packed_size(statement) + 1);
+    if (!bytes) return NULL;
+    size_t size = dqlite__batch_statement__pack(statement, bytes);
+    Dqlite__BatchStatement *result = dqlite__batch_statement__unpack(NULL, size, bytes);
+    free(bytes);
+    return result;
+}
+
+int dqlite_client_batch_add(dqlite_client_batch *batch, const dqlite_client_stmt *stmt, int64_t required_changes) {
+    struct dqlc_error *error = &batch->client->error;
+    if (required_changes < DQLITE_CLIENT_ANY_CHANGES) {
+        return dqlc_fail(
+            error, DQLITE_CLIENT_MISUSE, "a statement cannot change %lld rows", (long long)required_changes);
+    }
+    int status = dqlc_check_parameters(stmt, error);
+    if (status != DQLITE_CLIENT_OK) return status;
+    if (batch->count == batch->capacity) {
+        size_t capacity = 2 * batch->capacity + 8;
+        Dqlite__BatchStatement **statements = realloc(batch->statements, capacity * sizeof *statements);
+        if (!statements) return dqlc_fail_memory(error);
+        batch->statements = statements;
+        batch->capacity = capacity;
+    }
+    Dqlite__BatchStatement statement = DQLITE__BATCH_STATEMENT__INIT;
+    statement.sql = stmt->sql;
+    statement.n_parameters = stmt->parameter_count;
+    statement.parameters = stmt->parameters;
+    if (required_changes != DQLITE_CLIENT_ANY_CHANGES) {
+        statement.optional_required_changes_case = DQLITE__BATCH_STATEMENT__OPTIONAL_REQUIRED_CHANGES_REQUIRED_CHANGES;
+        statement.required_changes = (uint64_t)required_changes;
+    }
+    if (!(batch->statements[batch->count] = copy(&statement))) return dqlc_fail_memory(error);
+    batch->count++;
+    return DQLITE_CLIENT_OK;
+}
+
+// Adds the output in one row of the result.
+static int add_output(dqlite_client_batch *batch, Dqlite__Value **row, size_t *memory) {
+    dqlite_client *client = batch->client;
+    if (batch->output_count == batch->count || row[CHANGES]->kind_case != DQLITE__VALUE__KIND_INTEGER ||
+        row[ROWID]->kind_case != DQLITE__VALUE__KIND_INTEGER) {
+        return dqlc_reject(client, "the result of a batch does not match its statements");
+    }
+    struct output *output = &batch->outputs[batch->output_count++];
+    *output = (struct output){row[CHANGES]->integer, row[ROWID]->integer, NULL};
+    if (row[ROWS]->kind_case != DQLITE__VALUE__KIND_BLOB) return DQLITE_CLIENT_OK;
+    output->rows = dqlc_rows_decode(&row[ROWS]->blob, memory);
+    if (output->rows) return dqlc_check_rows(client, output->rows, output->rows->n_columns);
+    // Further parts may be on their way.
+    dqlc_disconnect(client);
+    dqlc_fail(&client->error, DQLITE_CLIENT_TOO_BIG, "cannot decode the rows of the batch in 256 MiB of memory");
+    if (!client->transaction) client->error.outcome = DQLITE_CLIENT_COMMITTED;
+    return client->error.code;
+}
+
+// Reads the result whose first part has arrived.
+static int receive_outputs(dqlite_client_batch *batch, Dqlite__Response *part) {
+    for (size_t memory = MAXIMUM_ROWS;;) {
+        const Dqlite__RowsResponse *rows = part->rows;
+        int status = dqlc_check_rows(batch->client, rows, COLUMNS);
+        for (size_t start = 0; status == DQLITE_CLIENT_OK && start < rows->n_values; start += COLUMNS) {
+            status = add_output(batch, rows->values + start, &memory);
+        }
+        bool continues = rows->more;
+        dqlc_response_free(part);
+        if (status == DQLITE_CLIENT_OK && continues) status = dqlc_receive(batch->client, &part);
+        if (status != DQLITE_CLIENT_OK) return status;
+        if (continues) continue;
+        return batch->output_count == batch->count ? status : dqlc_reject(batch->client, "a batch lacks results");
+    }
+}
+
+int dqlite_client_batch_run(dqlite_client_batch *batch) {
+    dqlite_client *client = batch->client;
+    forget_outputs(batch);
+    int status = dqlc_enter(client);
+    if (status != DQLITE_CLIENT_OK) return status;
+    if (!(batch->outputs = calloc(batch->count + 1, sizeof *batch->outputs))) return dqlc_fail_memory(&client->error);
+    Dqlite__AtomicBatchRequest body = DQLITE__ATOMIC_BATCH_REQUEST__INIT;
+    body.n_statements = batch->count;
+    body.statements = batch->statements;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.body_case = DQLITE__REQUEST__BODY_ATOMIC_BATCH;
+    request.atomic_batch = &body;
+    Dqlite__Response *part;
+    status = dqlc_run(client, &request, (struct dqlc_sql_traits){0}, DQLITE__RESPONSE__BODY_ROWS, &part);
+    if (status == DQLITE_CLIENT_OK) status = receive_outputs(batch, part);
+    if (status == DQLITE_CLIENT_OK) return status;
+    forget_outputs(batch);
+    if (client->error.failed_statement <= batch->count)
+        batch->failed_statement = (int)client->error.failed_statement - 1;
+    return status;
+}
+
+int dqlite_client_batch_failed_statement(const dqlite_client_batch *batch) {
+    return batch->failed_statement;
+}
+
+static const struct output *output_of(const dqlite_client_batch *batch, int index) {
+    static const struct output none = {0};
+    return index >= 0 && (size_t)index < batch->output_count ? &batch->outputs[index] : &none;
+}
+
+int64_t dqlite_client_batch_changes(const dqlite_client_batch *batch, int index) {
+    return output_of(batch, index)->changes;
+}
+
+int64_t dqlite_client_batch_last_insert_rowid(const dqlite_client_batch *batch, int index) {
+    return output_of(batch, index)->last_insert_rowid;
+}
+
+int64_t dqlite_client_batch_row_count(const dqlite_client_batch *batch, int index) {
+    const Dqlite__RowsResponse *rows = output_of(batch, index)->rows;
+    return rows && rows->n_columns > 0 ? (int64_t)(rows->n_values / rows->n_columns) : 0;
+}
+
+const dqlite_client_stmt *dqlite_client_batch_row(dqlite_client_batch *batch, int index, int64_t row) {
+    if (row < 0 || row >= dqlite_client_batch_row_count(batch, index)) return NULL;
+    Dqlite__RowsResponse *rows = batch->part.rows = output_of(batch, index)->rows;
+    batch->row = (dqlite_client_stmt){
+        .column_count = rows->n_columns,
+        .columns = rows->columns,
+        .part = &batch->part,
+        .position = (size_t)row * rows->n_columns};
+    return &batch->row;
+}
