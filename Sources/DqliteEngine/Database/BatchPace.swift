@@ -1,16 +1,19 @@
 internal import DqliteRaft
 
-/// Decides when a database proposes a batch although others are in flight.
+/// Decides when a database proposes a batch although others are in flight, or waits although none is.
 ///
 /// While commits are fast, waiting for each one makes the batches large and cheap. While they are slow, as between
 /// data centers, waiting would add up to a round trip to each write.
 struct BatchPace {
     private static let slowCommit = Duration.milliseconds(10)
     private static let batchesPerCommit = 8
+    static let longestGathering = Duration.milliseconds(5)
 
     /// How long the last commit has taken.
     var commitTime = Duration.zero
     private var lastProposal: Instant?
+    /// When the batch stops waiting for more transactions, or `nil` if it does not wait.
+    private(set) var gatheringEnd: Instant?
 
     /// Returns when the next batch may be proposed, or `nil` if it has to wait for a commit.
     func due(inFlight: Int) -> Instant? {
@@ -18,5 +21,17 @@ struct BatchPace {
         return self.lastProposal.map { $0 + self.commitTime / Self.batchesPerCommit }
     }
 
-    mutating func proposed(at now: Instant, isPart: Bool) { self.lastProposal = isPart ? nil : now }
+    /// Returns `true` if the next batch should wait for the transactions that are queued for the write lock.
+    ///
+    /// An entry costs the nodes more CPU time than a transaction. So one half of the writers share it, and the other
+    /// half run while it is in flight.
+    mutating func gathers(finished: Int, queued: Int, now: Instant) -> Bool {
+        let end = self.gatheringEnd ?? now + Self.longestGathering
+        self.gatheringEnd = finished > 0 && finished < queued && now < end ? end : nil
+        return self.gatheringEnd != nil
+    }
+
+    mutating func proposed(at now: Instant, isPart: Bool) {
+        (self.lastProposal, self.gatheringEnd) = (isPart ? nil : now, nil)
+    }
 }

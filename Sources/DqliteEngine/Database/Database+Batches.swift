@@ -19,7 +19,8 @@ extension Database {
             (
                 $0.generation, $0.hasOverlay, $0.checkpoint.wantsRebuild, $0.inFlight > 0 || $0.held != nil,
                 $0.checkpoint.holdsWriters || $0.isPaused || ($0.writes.isFull && $0.hasOverlay),
-                $0.held == nil ? $0.pace.due(inFlight: $0.inFlight) : nil, $0.unfinishedTerm != nil && $0.held == nil
+                $0.held == nil ? $0.pace.gatheringEnd ?? $0.pace.due(inFlight: $0.inFlight) : nil,
+                $0.unfinishedTerm != nil && $0.held == nil
             )
         }
         if isAbandoned { self.proposeDiscard() }
@@ -61,7 +62,7 @@ extension Database {
     /// Returns the entry to propose next, or `nil` if there is none or the maximum number is in flight.
     private func nextCut() -> Cut? {
         self.state.withLock { state in
-            guard state.hasOverlay, let term = state.term else { return nil }
+            guard state.hasOverlay, let term = state.term, !self.gathers(&state) else { return nil }
             let limit =
                 state.held?.part.isFirst == false ? Self.partsInFlight : self.parts.configuration.batchesInFlight
             guard
@@ -81,6 +82,15 @@ extension Database {
                 batch: next.batch, part: next.part, command: next.command, term: term, generation: state.generation,
                 previous: previous, start: now)
         }
+    }
+
+    /// Returns `true` if the next batch waits for more transactions.
+    private func gathers(_ state: inout State) -> Bool {
+        guard self.parts.configuration.pacesBatches, state.inFlight == 0, state.held == nil else { return false }
+        // While the holder of the write lock waits for the batch, nothing can join it.
+        let isBlocked = state.gates.waiters.last?.session.number == state.queue.holder?.owner
+        return state.pace.gathers(
+            finished: state.gates.count, queued: isBlocked ? 0 : state.queue.waiters.count, now: self.parts.clock.now)
     }
 
     /// Proposes an entry.
@@ -221,6 +231,8 @@ extension Database {
         through sequence: UInt64, of generation: UInt64, for session: any DatabaseSession, _ ticket: UInt64
     ) -> CommitOutcome? {
         let loss = self.lastLoss
+        var endsGathering = false
+        defer { if endsGathering { self.lane.wake() } }
         return self.state.withLock { state in
             if state.generation == generation {
                 if sequence <= state.appliedSequence { return .committed }
@@ -234,6 +246,7 @@ extension Database {
                 if state.inFlight == 0 { return .unknown(loss) }
             }
             state.gates.insert(Gates.Waiter(sequence: sequence, session: session, ticket: ticket))
+            endsGathering = state.pace.gatheringEnd != nil && state.queue.holder?.owner == session.number
             return nil
         }
     }

@@ -12,6 +12,8 @@ struct Gates {
     private(set) var waiters: [Waiter] = []
     private var first = 0
 
+    var count: Int { self.waiters.count - self.first }
+
     mutating func insert(_ waiter: Waiter) {
         // Search from the end, because the new waiter nearly always belongs there.
         var position = self.waiters.count

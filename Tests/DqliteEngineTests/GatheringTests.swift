@@ -1,0 +1,51 @@
+import DqliteRaft
+import Synchronization
+import Testing
+
+@testable import DqliteEngine
+
+/// Batches that wait for the transactions that are queued for the write lock.
+@Suite struct GatheringTests {
+    private final class Time: Sendable {
+        let now = Mutex(MonotonicInstant(.zero))
+    }
+
+    /// Returns an engine in which a transaction has just ended, while each of the statements waited for its lock.
+    private func afterCommit(
+        before statements: [String], respondsEarly: Bool = true, time: Time = Time()
+    ) throws -> (engine: TestEngine, sessions: [TestSession], responses: [CollectingSink]) {
+        let engine = try TestEngine {
+            $0.time = { time.now.withLock { $0 } }
+            ($0.pacesBatches, $0.respondsEarly) = (true, respondsEarly)
+        }
+        engine.log.change { $0.commitsImmediately = false }
+        let sessions = try (0...statements.count).map { _ in try engine.session() }
+        var responses: [CollectingSink] = []
+        for (session, sql) in zip(sessions + sessions, ["BEGIN; CREATE TABLE t (a)"] + statements + ["COMMIT"]) {
+            responses.append(try session.startExec(sql))
+            engine.runJobs()
+        }
+        return (engine, sessions, responses)
+    }
+
+    @Test func halfOfTheWritersShareTheFirstEntry() throws {
+        let (engine, sessions, responses) = try self.afterCommit(
+            before: Array(repeating: "CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES (1)", count: 16))
+        defer { withExtendedLifetime(sessions) { engine.engine.abandon() } }
+        engine.log.commit(1)
+        #expect((8...9).contains(responses.dropFirst().count { $0.now.end != nil }))
+    }
+
+    @Test(arguments: [false, true]) func openTransactionDelaysTheEntryByFiveMillisecondsAtMost(_ isEarly: Bool) throws {
+        let time = Time()
+        let (engine, sessions, _) = try self.afterCommit(
+            before: Array(repeating: "BEGIN IMMEDIATE", count: 4), respondsEarly: isEarly, time: time)
+        defer { withExtendedLifetime(sessions) { engine.engine.abandon() } }
+        // Without early responses, the holder of the lock itself waits for the entry.
+        #expect(engine.log.now.pending.count == (isEarly ? 0 : 1))
+        time.now.withLock { $0 = $0 + .milliseconds(5) }
+        engine.engine.ring()
+        engine.runJobs()
+        #expect(engine.log.now.pending.count == 1)
+    }
+}
