@@ -111,6 +111,6 @@ test-c: ## Test the client library for C with sanitizers, faulty servers, and fa
 	@scripts/install-dependencies sqlite protobuf python c-dqlite c-client openssl go-dqlite
 	@scripts/test-clients c
 
-benchmark: ## Compare the speed of a node with plain SQLite, and of a cluster with C dqlite
-	@scripts/install-dependencies sqlite protobuf c-dqlite go-dqlite
+benchmark: ## Compare the speed of a node with plain SQLite, and of a cluster with C dqlite and PostgreSQL
+	@scripts/install-dependencies sqlite protobuf c-dqlite go-dqlite postgres
 	@scripts/benchmark

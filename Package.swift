@@ -219,6 +219,13 @@ let package = Package(
             ],
             path: "Benchmarks/CodecBenchmark", swiftSettings: settings),
         .executableTarget(
+            name: "copy-benchmark",
+            dependencies: [
+                "BenchmarkSupport", "Dqlite", .product(name: "Logging", package: "swift-log"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+            ],
+            path: "Benchmarks/CopyBenchmark", swiftSettings: settings),
+        .executableTarget(
             name: "embedded-benchmark",
             dependencies: [
                 "AllocationCounter", "BenchmarkSupport", "CSQLite", "Dqlite", "TestSupport",

@@ -5,7 +5,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,8 +18,10 @@ import (
 // A cluster has three voters in separate processes. Its name is also that of its driver in database/sql.
 type cluster struct {
 	name, program string
-	isC           bool
-	nodes         []*exec.Cmd
+	// The name with which the driver opens the database.
+	source          string
+	isC, isPostgres bool
+	nodes           []*exec.Cmd
 	// The file with the standard error of all nodes.
 	log *os.File
 }
@@ -29,6 +30,7 @@ func (c *cluster) start(ctx context.Context, folder string) (err error) {
 	if c.log, err = os.Create(filepath.Join(folder, c.name+".log")); err != nil {
 		return err
 	}
+	c.source = "benchmark.db"
 	var members []client.NodeInfo
 	for id := 1; id <= 3; id++ {
 		address, err := c.startNode(ctx, strconv.Itoa(id), folder)
@@ -63,13 +65,11 @@ func (c *cluster) start(ctx context.Context, folder string) (err error) {
 
 // startNode returns the node's address when it is ready. Node 1 starts a cluster, and the others wait to be added.
 func (c *cluster) startNode(ctx context.Context, id, folder string) (string, error) {
-	// C dqlite cannot choose its own port.
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := freeAddress()
 	if err != nil {
 		return "", err
 	}
-	address, directory := free.Addr().String(), filepath.Join(folder, c.name+id)
-	free.Close()
+	directory := filepath.Join(folder, c.name+id)
 	arguments := []string{"node", "--id", id, "--address", address, "--data-dir", directory}
 	if c.isC {
 		arguments = []string{id, address, directory}

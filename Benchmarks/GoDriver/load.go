@@ -24,7 +24,7 @@ type samples struct {
 func measure(
 	ctx context.Context, c *cluster, work workload, count int, length time.Duration,
 ) (rate float64, latencies []float64, err error) {
-	database, err := sql.Open(c.name, "benchmark.db")
+	database, err := sql.Open(c.name, c.source)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -35,7 +35,8 @@ func measure(
 	sessions := make([]session, count)
 	for index := range sessions {
 		s := &sessions[index]
-		s.random = rand.New(rand.NewSource(int64(index)))
+		s.random = rand.New(rand.NewSource(time.Now().UnixNano() + int64(index)))
+		s.prepared, s.isPostgres = map[string]*sql.Stmt{}, c.isPostgres
 		if s.connection, err = database.Conn(ctx); err != nil {
 			return 0, nil, err
 		}

@@ -1,7 +1,11 @@
 // Compares three nodes of this project with three of C dqlite, through go-dqlite's driver for database/sql. The two
 // clusters use their default settings and take turns. `scripts/benchmark go` builds and runs this program.
 //
+// With --postgres, it compares our nodes with PostgreSQL instead, as `scripts/benchmark postgres` does.
+//
 // Usage: go-benchmark DQLITE C_DQLITE_NODE [OPTION...]
+//
+//	go-benchmark DQLITE COPY_BENCHMARK --postgres [OPTION...]
 package main
 
 import (
@@ -23,6 +27,8 @@ var (
 	rounds  = flag.Int("rounds", 9, "number of rounds; the table shows medians")
 	seconds = flag.Float64("seconds", 0.7, "length of a round")
 	quick   = flag.Bool("quick", false, "run one short round, to check that the benchmark works")
+
+	usesPostgres = flag.Bool("postgres", false, "compare with PostgreSQL in: "+strings.Join(versusNames, ", "))
 )
 
 func main() {
@@ -45,10 +51,6 @@ func run() error {
 	if *rounds < 1 || *seconds <= 0 || *clients < 0 {
 		return errors.New("--rounds, --seconds, and --clients must be positive")
 	}
-	selected, err := selectWorkloads(*only)
-	if err != nil {
-		return err
-	}
 
 	// Syncs cost nothing in /tmp if it is in memory.
 	folder, err := os.MkdirTemp("/var/tmp", "go-benchmark-")
@@ -58,6 +60,13 @@ func run() error {
 	defer os.RemoveAll(folder)
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
+	if *usesPostgres {
+		return compareWithPostgres(ctx, os.Args[1], os.Args[2], folder)
+	}
+	selected, err := selectWorkloads(*only)
+	if err != nil {
+		return err
+	}
 	sides := [2]*cluster{{name: "ours", program: os.Args[1]}, {name: "c", program: os.Args[2], isC: true}}
 	for _, side := range sides {
 		defer side.stop()

@@ -30,6 +30,9 @@ type session struct {
 	connection *sql.Conn
 	statement  *sql.Stmt
 	random     *rand.Rand
+	// Further statements, by their SQL.
+	prepared   map[string]*sql.Stmt
+	isPostgres bool
 }
 
 const insertEntry = "INSERT INTO entry (account, amount, note) VALUES (?, ?, ?)"

@@ -1,0 +1,82 @@
+import BenchmarkSupport
+import Dqlite
+import Foundation
+import Logging
+import ServiceLifecycle
+
+/// A copy of an application, which `Benchmarks/GoDriver` starts as one of three nodes. Variables configure it.
+///
+/// Each line of its input has a workload, a database, a number of tasks, and a number of seconds. It responds with the
+/// operations per second, and with its CPU time for each operation in microseconds.
+@main
+struct CopyBenchmark {
+    private struct Failure: Error { var line: String }
+
+    static func main() async throws {
+        let configuration = DqliteConfiguration.environment()
+        let logger = Logger(label: "copy-benchmark") { StreamLogHandler.standardError(label: $0) }
+        let database = DqliteDatabase("benchmark.db", configuration: configuration, logger: logger)
+        let remote = DqliteClient(
+            configuration: .init(seeds: [configuration.node.address], database: "benchmark.db"), logger: logger)
+        let (lines, input) = AsyncStream.makeStream(of: String.self)
+        Thread.detachNewThread {
+            while let line = readLine() { input.yield(line) }
+            input.finish()
+        }
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { try await database.run() }
+            group.addTask { await remote.run() }
+            defer { group.cancelAll() }
+            for await line in lines { try await self.respond(to: line, database, remote) }
+        }
+    }
+
+    private static func respond(to line: String, _ main: DqliteDatabase, _ remote: DqliteClient) async throws {
+        let words = line.split(separator: " ").map(String.init)
+        guard words.count == 4, let tasks = Int(words[2]), let seconds = Double(words[3]) else {
+            throw Failure(line: line)
+        }
+        let database = try await main.database(named: words[1])
+        let operation: @Sendable () async throws -> Void =
+            switch words[0] {
+            case "closure": { try await Payment().run(in: database, options: .sharingCommits) }
+            case "waiting-closure": { try await Payment().run(in: database, options: .defaults) }
+            case "batch": { try await Payment().runBatch(in: database) }
+            case "select": { try await self.select(on: remote) }
+            default: throw Failure(line: line)
+            }
+        _ = try await self.count(operation, tasks: tasks, for: .seconds(seconds / 10))
+        let (began, processor) = (ContinuousClock.now, ProcessFigures.ownProcessorTime())
+        let count = Double(try await self.count(operation, tasks: tasks, for: .seconds(seconds)))
+        let (time, used) = (ContinuousClock.now - began, ProcessFigures.ownProcessorTime() - processor)
+        // Flushing all streams would wait for the thread that reads the input.
+        try FileHandle.standardOutput.write(contentsOf: Data("\(count / time.inSeconds) \(used / count * 1e6)\n".utf8))
+    }
+
+    private static func select(on client: DqliteClient) async throws {
+        let id = Int.random(in: 1...100_000)
+        let rows = try await client.query("SELECT id, name, price FROM item WHERE id = \(id)")
+        for try await row in rows where try row.decode((Int, String, Double).self).0 != id {
+            throw Failure(line: "select")
+        }
+    }
+
+    private static func count(
+        _ operation: @escaping @Sendable () async throws -> Void, tasks: Int, for time: Duration
+    ) async throws -> Int {
+        let end = ContinuousClock.now + time
+        return try await withThrowingTaskGroup(of: Int.self) { group in
+            for _ in 0..<tasks {
+                group.addTask {
+                    var count = 0
+                    repeat {
+                        try await operation()
+                        count += 1
+                    } while ContinuousClock.now < end
+                    return count
+                }
+            }
+            return try await group.reduce(0, +)
+        }
+    }
+}

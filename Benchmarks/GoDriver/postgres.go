@@ -1,0 +1,128 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"syscall"
+	"time"
+
+	_ "github.com/lib/pq"
+)
+
+// A postgres is a primary and two standbys. A commit waits until it is synced on the primary and on either standby.
+type postgres struct {
+	cluster
+	programs string
+	// The options with which the programs of PostgreSQL reach the primary, as clients and standbys do.
+	options []string
+}
+
+func (p *postgres) start(ctx context.Context, folder string, roundTrip time.Duration) (err error) {
+	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
+	if len(found) == 0 || os.Getuid() == 0 {
+		return errors.New("the comparison needs Debian's package postgresql, which does not run as root")
+	}
+	p.name, p.programs, p.isPostgres = "postgres", found[len(found)-1], true
+	if p.log, err = os.Create(filepath.Join(folder, "postgres.log")); err != nil {
+		return err
+	}
+	// Without a password, any user of this machine could run commands as the benchmark's user.
+	secret := filepath.Join(folder, "password")
+	os.Setenv("PGPASSWORD", password)
+	if err := os.WriteFile(secret, []byte(password), 0o600); err != nil {
+		return err
+	}
+	primary := filepath.Join(folder, "primary")
+	options := []string{"-D", primary, "-U", "postgres", "-A", "scram-sha-256", "--pwfile", secret}
+	if _, err := p.run(ctx, "initdb", options...); err != nil {
+		return err
+	}
+	address, err := p.startServer(primary, "-c", "synchronous_standby_names=ANY 1 (*)")
+	if err != nil {
+		return err
+	}
+	if address, err = behindLink(address, roundTrip); err != nil {
+		return err
+	}
+	host, port, _ := net.SplitHostPort(address)
+	p.options = []string{"-h", host, "-p", port, "-U", "postgres"}
+	p.source = fmt.Sprintf("host=%s port=%s user=postgres sslmode=disable", host, port)
+	if err := p.waitFor(ctx, "SELECT true"); err != nil {
+		return err
+	}
+	for _, name := range []string{"standby1", "standby2"} {
+		standby := filepath.Join(folder, name)
+		if _, err := p.run(ctx, "pg_basebackup", append(p.options, "-D", standby, "-R", "-c", "fast")...); err != nil {
+			return err
+		}
+		if _, err := p.startServer(standby); err != nil {
+			return err
+		}
+	}
+	return p.waitFor(ctx, "SELECT count(*) = 2 FROM pg_stat_replication WHERE sync_state = 'quorum'")
+}
+
+func (p *postgres) startServer(directory string, options ...string) (string, error) {
+	address, err := freeAddress()
+	if err != nil {
+		return "", err
+	}
+	host, port, _ := net.SplitHostPort(address)
+	options = append(options, "-D", directory, "-h", host, "-p", port, "-k", "")
+	server := exec.Command(filepath.Join(p.programs, "postgres"), options...)
+	server.Stderr = p.log
+	if err := server.Start(); err != nil {
+		return "", err
+	}
+	p.nodes = append(p.nodes, server)
+	return address, nil
+}
+
+// stop lets each server end its own processes at once.
+func (p *postgres) stop() {
+	for _, server := range p.nodes {
+		server.Process.Signal(syscall.SIGQUIT)
+		server.Wait()
+	}
+}
+
+func (p *postgres) waitFor(ctx context.Context, condition string) error {
+	database, err := sql.Open(p.name, p.source)
+	if err != nil {
+		return err
+	}
+	defer database.Close()
+	return eventually(ctx, func() error {
+		holds := false
+		if err := database.QueryRow(condition).Scan(&holds); err != nil || holds {
+			return err
+		}
+		return errors.New("not true: " + condition)
+	})
+}
+
+func (p *postgres) run(ctx context.Context, program string, arguments ...string) ([]byte, error) {
+	command := exec.CommandContext(ctx, filepath.Join(p.programs, program), arguments...)
+	command.Stderr = p.log
+	return command.Output()
+}
+
+// pgbench runs its own transaction with prepared statements, for whole seconds, and returns the rate.
+func (p *postgres) pgbench(ctx context.Context, clients int, length time.Duration) (float64, error) {
+	whole := strconv.Itoa(int((length + time.Second - 1) / time.Second))
+	options := append(p.options, "-n", "-M", "prepared", "-c", strconv.Itoa(clients), "-T", whole, "postgres")
+	output, err := p.run(ctx, "pgbench", options...)
+	rate := regexp.MustCompile(`tps = ([\d.]+)`).FindSubmatch(output)
+	if err != nil || rate == nil {
+		return 0, fmt.Errorf("pgbench has failed: %v", err)
+	}
+	return strconv.ParseFloat(string(rate[1]), 64)
+}

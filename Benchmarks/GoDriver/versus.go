@@ -1,0 +1,189 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// A side measures one round.
+type side func() (float64, error)
+
+// A versus compares our cluster with PostgreSQL. After its first error, its methods do nothing.
+type versus struct {
+	ctx    context.Context
+	ours   copies
+	theirs postgres
+	length time.Duration
+	err    error
+}
+
+var versusNames = []string{"closures", "batches", "go", "inserts", "uuids", "selects", "tables", "distant"}
+
+func isSelected(name string) bool {
+	return *only == "" || strings.Contains(","+*only+",", ","+name+",")
+}
+
+func compareWithPostgres(ctx context.Context, dqlite, copy, folder string) error {
+	for _, name := range strings.FieldsFunc(*only, func(letter rune) bool { return letter == ',' }) {
+		if !strings.Contains(","+strings.Join(versusNames, ",")+",", ","+name+",") {
+			return fmt.Errorf("invalid workload %q; choose from %s", name, strings.Join(versusNames, ", "))
+		}
+	}
+	fmt.Printf("Medians of %d alternating rounds of %g s.\n\n", *rounds, *seconds)
+	fmt.Println("| Comparison | Clients | First | Second | Ratio | Range |\n| --- | ---: | ---: | ---: | ---: | ---: |")
+	if *only != "distant" {
+		if err := withBoth(ctx, dqlite, copy, folder, 0, (*versus).nearby); err != nil {
+			return err
+		}
+	}
+	if !isSelected("distant") {
+		return nil
+	}
+	return withBoth(ctx, dqlite, copy, folder, time.Millisecond, func(v *versus) {
+		v.inSwift("Batch from a follower's copy / pgbench, round trips of 1 ms", "batch", 0)
+	})
+}
+
+func withBoth(ctx context.Context, dqlite, copy, parent string, roundTrip time.Duration, body func(*versus)) error {
+	v, folder := &versus{ctx: ctx, length: time.Duration(*seconds * 1e9)}, filepath.Join(parent, roundTrip.String())
+	if err := os.Mkdir(folder, 0o700); err != nil {
+		return err
+	}
+	defer os.RemoveAll(folder)
+	defer v.ours.stop()
+	defer v.theirs.stop()
+	v.do(func() error { return v.ours.start(ctx, dqlite, copy, folder, roundTrip) })
+	v.do(func() error { return v.theirs.start(ctx, folder, roundTrip) })
+	v.do(func() error {
+		_, err := v.theirs.run(ctx, "pgbench", append(v.theirs.options, "-i", "-s", "10", "postgres")...)
+		return err
+	})
+	v.execute(v.ours.cluster, paymentTables)
+	body(v)
+	v.use(v.ours.cluster, checkBalances)
+	v.use(v.theirs.cluster, checkBalances)
+	if v.err != nil {
+		return v.ours.explain(v.theirs.explain(v.err))
+	}
+	return nil
+}
+
+func (v *versus) nearby() {
+	if isSelected("closures") {
+		v.inSwift("Closure on the leader's copy / pgbench", "closure", embedded)
+		v.inSwift("The same without shared commits", "waiting-closure", embedded)
+	}
+	if isSelected("batches") {
+		v.inSwift("Batch from a follower's copy / pgbench", "batch", 0)
+	}
+	if isSelected("tables") {
+		v.compareSchemas()
+	}
+	v.do(func() error { return v.ours.makeLeader(v.ctx, 0) })
+	if isSelected("go") {
+		v.inGo("pgbench's transaction in Go, with early responses / PostgreSQL", payments, 16)
+	}
+	if isSelected("inserts") {
+		v.execute(v.ours.cluster, entryTable("INTEGER"))
+		v.execute(v.theirs.cluster, entryTable("BIGSERIAL"))
+		for _, count := range []int{1, 16, 64} {
+			v.inGo("Single inserts in Go / PostgreSQL", entries, count)
+		}
+	}
+	if isSelected("selects") {
+		selects, _ := selectWorkloads("selects")
+		v.use(v.ours.cluster, fillItems)
+		inGo := v.goSide(&v.ours.cluster, selects[0], 1)
+		v.compare("Selects by key, `DqliteClient` / go-dqlite", 1, v.swiftSide("select", 1), inGo)
+	}
+	if isSelected("uuids") {
+		v.execute(v.ours.cluster, eventTable("BLOB", "randomblob(16)"))
+		v.execute(v.theirs.cluster, append(eventTable("UUID", "gen_random_uuid()"), "VACUUM ANALYZE event", "CHECKPOINT"))
+		v.inGo("Inserts with a UUID key and three indexes in Go / PostgreSQL", events, 16)
+	}
+}
+
+func (v *versus) compareSchemas() {
+	var sides [2]side
+	v.do(func() error { return v.ours.makeLeader(v.ctx, embedded) })
+	for index, count := range []int{500, 5} {
+		tenant := v.ours.cluster
+		tenant.source = fmt.Sprintf("tables%d.db", count)
+		v.execute(tenant, append(spareTables(count-4), paymentTables...))
+		sides[index] = func() (float64, error) {
+			_, cpu, err := v.ours.inSwift("closure", tenant.source, 16, v.length)
+			return cpu, err
+		}
+	}
+	v.compare("CPU µs of the leader's copy for a closure, 500 / 5 tables", 16, sides[0], sides[1])
+}
+
+func (v *versus) inSwift(title, work string, leader int) {
+	v.do(func() error { return v.ours.makeLeader(v.ctx, leader) })
+	v.compare(title, 16, v.swiftSide(work, 16), func() (float64, error) { return v.theirs.pgbench(v.ctx, 16, v.length) })
+}
+
+func (v *versus) inGo(title string, work workload, count int) {
+	v.compare(title, count, v.goSide(&v.ours.cluster, work, count), v.goSide(&v.theirs.cluster, work, count))
+}
+
+func (v *versus) swiftSide(work string, tasks int) side {
+	return func() (float64, error) {
+		rate, _, err := v.ours.inSwift(work, v.ours.source, tasks, v.length)
+		return rate, err
+	}
+}
+
+func (v *versus) goSide(c *cluster, work workload, count int) side {
+	return func() (float64, error) {
+		rate, _, err := measure(v.ctx, c, work, count, v.length)
+		return rate, err
+	}
+}
+
+// compare prints one row. Its ratio is the median of the rounds' ratios.
+func (v *versus) compare(title string, count int, first, second side) {
+	var values [2][]float64
+	var ratios []float64
+	for round := 0; round < *rounds; round++ {
+		for _, index := range []int{round % 2, 1 - round%2} {
+			v.do(func() error {
+				value, err := []side{first, second}[index]()
+				values[index] = append(values[index], value)
+				return err
+			})
+		}
+		if v.err != nil {
+			return
+		}
+		ratios = append(ratios, values[0][round]/values[1][round])
+	}
+	fmt.Printf("| %s | %d | %.0f | %.0f | %.2f | %.2f to %.2f |\n", title, count, median(values[0]), median(values[1]),
+		median(ratios), percentile(ratios, 0), percentile(ratios, 100))
+}
+
+func (v *versus) do(step func() error) {
+	if v.err == nil {
+		v.err = step()
+	}
+}
+
+func (v *versus) use(c cluster, body func(*sql.DB) error) {
+	v.do(func() error {
+		database, err := sql.Open(c.name, c.source)
+		if err != nil {
+			return err
+		}
+		defer database.Close()
+		return body(database)
+	})
+}
+
+func (v *versus) execute(c cluster, statements []string) {
+	v.use(c, func(database *sql.DB) error { return execute(database, statements...) })
+}
