@@ -100,6 +100,8 @@ struct EngineRestrictionTests {
             "BEGIN", "BEGIN IMMEDIATE", "SAVEPOINT s", "COMMIT", "ROLLBACK", "PRAGMA foreign_keys = OFF",
             "PRAGMA cache_size = 10", "CREATE TEMP TABLE x (a)", "CREATE TEMP VIEW v AS SELECT 1",
             "CREATE TEMP TRIGGER r AFTER INSERT ON t BEGIN SELECT 1; END",
+            "CREATE TABLE temp.t (a)", "CREATE TABLE \"TEMP\".t AS SELECT 1", "CREATE VIEW temp.t AS SELECT 1",
+            "CREATE TRIGGER temp.r AFTER INSERT ON t BEGIN SELECT 1; END", "PRAGMA temp.user_version = 42",
         ] {
             let error = failure { try session.exec(sql) }
             #expect(error?.code == 23, "\(sql)")

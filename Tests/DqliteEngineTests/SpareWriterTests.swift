@@ -30,6 +30,8 @@ import Testing
         (["PRAGMA writable_schema = ON"], false),
         (["CREATE TEMP TABLE p (a)"], false),
         (["CREATE TABLE temp.plain (z)"], false),
+        (["PRAGMA temp.user_version = 42"], false),
+        (["CREATE TRIGGER temp.t AFTER INSERT ON p BEGIN DELETE FROM log; END"], false),
         (["CREATE TEMP TRIGGER t AFTER INSERT ON p BEGIN DELETE FROM log; END"], false),
     ]
 
@@ -38,7 +40,7 @@ import Testing
         "INSERT INTO p (a, n) VALUES (100, changes()), (101, changes())", "SELECT * FROM p", "SELECT * FROM log",
         "SELECT last_insert_rowid(), changes(), total_changes()", "INSERT INTO c VALUES (8)", "SELECT 'a' LIKE 'A'",
         "SELECT * FROM plain", "PRAGMA query_only", "PRAGMA recursive_triggers", "PRAGMA writable_schema",
-        "SELECT count(*) FROM sqlite_temp_schema", "RELEASE s", "COMMIT",
+        "SELECT count(*) FROM sqlite_temp_schema", "PRAGMA temp.user_version", "RELEASE s", "COMMIT",
     ]
 
     private func spares(of session: TestSession) -> [Writer] {
@@ -123,5 +125,14 @@ import Testing
         engine.engine.stepDown()
         #expect(self.spares(of: sessions[0]).isEmpty)
         #expect(failure { try engine.session().exec("INSERT INTO t VALUES (1)") }?.code == FailureCode.notLeader)
+    }
+
+    @Test func requestWithoutASessionCountsOnlyItsOwnChanges() throws {
+        let engine = try TestEngine()
+        let session = try engine.session("test", .protobuf, isStateless: true)
+        try session.exec("CREATE TABLE t (a)")
+        let script = "INSERT INTO t VALUES (0), (0); INSERT INTO t VALUES (total_changes()); "
+        for _ in 1...3 { try session.exec(script + "INSERT INTO t VALUES (10 * total_changes() + changes())") }
+        #expect(try session.query("SELECT DISTINCT a FROM t").rows == [[.integer(0)], [.integer(2)], [.integer(31)]])
     }
 }

@@ -70,8 +70,8 @@ extension StatementRunner {
         default:
             throw EngineError(
                 code: FailureCode.responseLost,
-                message: "the write is committed, but its response is lost; if it had several statements, the last "
-                    + "ones may not have run", outcome: .committed)
+                message: "the write is committed, but its response is lost; a batch is complete, but if one SQL text "
+                    + "had several statements, the last ones may not have run", outcome: .committed)
         }
     }
 }

@@ -180,19 +180,17 @@ final class Authorizer {
         // changes the schema also causes another action.
         case SQLITE_UPDATE where Self.isSchemaTable(first):
             return true
-        case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE, SQLITE_CREATE_INDEX, SQLITE_CREATE_TABLE,
-            SQLITE_CREATE_TRIGGER, SQLITE_CREATE_VIEW, SQLITE_DROP_INDEX, SQLITE_DROP_TABLE, SQLITE_DROP_TRIGGER,
+        case SQLITE_UPDATE, SQLITE_DELETE, SQLITE_DROP_INDEX, SQLITE_DROP_TABLE, SQLITE_DROP_TRIGGER,
             SQLITE_DROP_VIEW, SQLITE_DROP_VTABLE, SQLITE_REINDEX, SQLITE_ANALYZE:
-            if action == SQLITE_CREATE_TABLE { self.findings.createdTable = first.map { String(cString: $0) } }
             return self.allowsChange(of: database)
+        case SQLITE_INSERT, SQLITE_CREATE_INDEX, SQLITE_CREATE_TABLE, SQLITE_CREATE_TRIGGER, SQLITE_CREATE_VIEW:
+            if action == SQLITE_CREATE_TABLE { self.findings.createdTable = first.map { String(cString: $0) } }
+            return self.allowsCreation(in: database)
         case SQLITE_ALTER_TABLE:
             return self.allowsChange(of: first)
         case SQLITE_CREATE_VTABLE:
             self.findings.createdTable = first.map { String(cString: $0) }
-            if self.isStateless, let database, sqlite3_stricmp(database, "temp") == 0 {
-                return self.reject(Self.noTemporaryObjects)
-            }
-            return self.allowsModule(second) && self.allowsChange(of: database)
+            return self.allowsCreation(in: database) && self.allowsModule(second)
         case SQLITE_FUNCTION:
             return self.allowsFunction(second)
         case SQLITE_TRANSACTION, SQLITE_SAVEPOINT:
@@ -209,7 +207,8 @@ final class Authorizer {
                 self.findings.pragma = "data_version"
                 return true
             }
-            return self.allowsPragma(first.map { String(cString: $0) } ?? "", second.map { String(cString: $0) })
+            return self.allowsPragma(
+                first.map { String(cString: $0) } ?? "", second.map { String(cString: $0) }, of: database)
         case SQLITE_ATTACH:
             if self.isVacuuming {
                 if let first, first[0] == 0 { return true }
@@ -234,8 +233,19 @@ final class Authorizer {
         sqlite3_stricmp(name, "sqlite_master") == 0 || sqlite3_stricmp(name, "sqlite_temp_master") == 0
     }
 
+    private static func isTemporary(_ database: UnsafePointer<CChar>?) -> Bool {
+        sqlite3_stricmp(database, "temp") == 0
+    }
+
+    /// SQLite reports `CREATE TABLE temp.t` like the creation of an ordinary table. For `CREATE TRIGGER temp.r`, only
+    /// the INSERT into the schema names the right database.
+    private func allowsCreation(in database: UnsafePointer<CChar>?) -> Bool {
+        if self.isStateless, Self.isTemporary(database) { return self.reject(Self.noTemporaryObjects) }
+        return self.allowsChange(of: database)
+    }
+
     private func allowsChange(of database: UnsafePointer<CChar>?) -> Bool {
-        if let database, sqlite3_stricmp(database, "temp") == 0 {
+        if Self.isTemporary(database) {
             (self.findings.changesTemporary, self.hasAllowedState) = (true, true)
             return true
         }
@@ -309,13 +319,17 @@ final class Authorizer {
         return true
     }
 
-    private func allowsPragma(_ name: String, _ argument: String?) -> Bool {
+    private func allowsPragma(_ name: String, _ argument: String?, of database: UnsafePointer<CChar>?) -> Bool {
         self.findings.pragma = name
         switch PragmaPolicy.decide(name, argument: argument, maximumCacheSize: self.maximumCacheSize) {
         case .allowed(let writes):
             self.findings.pragmaIsOfDatabase = !writes && PragmaPolicy.isOfDatabase(name)
             if self.view == .committed, !self.findings.pragmaIsOfDatabase { return self.isForOverlay() }
             self.findings.pragmaWrites = writes
+            if writes, Self.isTemporary(database) {
+                if self.isStateless { return self.rejectSetting("temp.\(name)") }
+                (self.findings.pragmaIsSetting, self.hasAllowedState) = (true, true)
+            }
             return writes ? self.allowsChange() : true
         case .fixed(let result):
             return self.replacePragma(with: result)

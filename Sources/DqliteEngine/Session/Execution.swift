@@ -67,6 +67,8 @@ final class Execution: @unchecked Sendable {
         var firstCommit: OverlayTransaction?
         /// Whether rows were inserted, updated, or deleted.
         var hasChangedRows = false
+        /// The part of `total_changes()` that earlier requests without a session have caused.
+        var earlierChanges: Int64 = 0
         /// Whether ``StatementRunner/takeRowGate()`` has already returned the condition for sending the rows. If so,
         /// the end of the result need not wait again.
         var rowsAreCommitted = false

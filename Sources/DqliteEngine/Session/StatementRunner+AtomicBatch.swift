@@ -1,6 +1,6 @@
 internal import DqliteProtocol
 
-/// Runs the statements of an ``AtomicBatch`` in one transaction or savepoint (rule 58).
+/// Runs the statements of an ``AtomicBatch`` in one transaction or savepoint (rule 65).
 extension StatementRunner {
     private static let batchSavepoint = "\"dqlite batch\""
 

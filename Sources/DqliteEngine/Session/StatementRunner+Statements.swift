@@ -152,6 +152,22 @@ extension StatementRunner {
         return nil
     }
 
+    /// Keeps `changes()` and `total_changes()` from describing earlier requests without a session.
+    private func hideEarlierChanges(from statement: Statement, on connection: Connection) throws(EngineError) {
+        let (execution, readsChanges) = (self.running, statement.traits.contains(.readsChanges))
+        guard execution.effects.hasChangedRows else {
+            if statement.traits.contains(.changesRows) { execution.effects.earlierChanges = connection.counts.total }
+            guard readsChanges else { return }
+            throw EngineError(
+                code: FailureCode.error,
+                message: Connection.withoutSession("changes() or total_changes()", "run INSERT, UPDATE, or DELETE"))
+        }
+        guard readsChanges else { return }
+        var counts = connection.counts
+        counts.total -= exchange(&execution.effects.earlierChanges, with: 0)
+        connection.continueCounts(from: counts)
+    }
+
     private func bind() throws(EngineError) {
         let execution = self.running
         let (statement, connection) = self.current
@@ -166,11 +182,7 @@ extension StatementRunner {
             throw .tooManyParameters(
                 "\(available) parameters for a statement that takes \(statement.parameterCount)", in: self.encoding)
         }
-        if self.isStateless, statement.traits.contains(.readsChanges), !execution.effects.hasChangedRows {
-            throw EngineError(
-                code: FailureCode.error,
-                message: Connection.withoutSession("changes() or total_changes()", "run INSERT, UPDATE, or DELETE"))
-        }
+        if self.isStateless { try self.hideEarlierChanges(from: statement, on: connection) }
         connection.isBrief = false
         do {
             execution.rest.parameterCount = available - (try statement.bind(&parameters, available: available))
