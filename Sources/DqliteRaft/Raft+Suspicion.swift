@@ -6,7 +6,7 @@ struct Suspicion: Sendable {
     var pause: Duration
 }
 
-/// Elections that do not wait for the election timeout (rule 57).
+/// Elections that do not wait for the election timeout (rule 64).
 ///
 /// A refused connection proves nothing, because the leader may still serve reads from its lease. It only lets a
 /// follower act as soon as its promise has ended.

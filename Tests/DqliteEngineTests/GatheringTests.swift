@@ -20,18 +20,26 @@ import Testing
         }
         engine.log.change { $0.commitsImmediately = false }
         let sessions = try (0...statements.count).map { _ in try engine.session() }
+        _ = try sessions[0].startExec("CREATE TABLE t (a)")
+        engine.runJobs()
+        engine.log.commit()
         var responses: [CollectingSink] = []
-        for (session, sql) in zip(sessions + sessions, ["BEGIN; CREATE TABLE t (a)"] + statements + ["COMMIT"]) {
+        for (session, sql) in zip(sessions + sessions, ["BEGIN; INSERT INTO t VALUES (0)"] + statements + ["COMMIT"]) {
             responses.append(try session.startExec(sql))
             engine.runJobs()
         }
         return (engine, sessions, responses)
     }
 
+    private func end(_ engine: TestEngine, _ sessions: [TestSession]) {
+        engine.log.change { $0.pending = [] }
+        withExtendedLifetime(sessions) { engine.engine.abandon() }
+    }
+
     @Test func halfOfTheWritersShareTheFirstEntry() throws {
         let (engine, sessions, responses) = try self.afterCommit(
-            before: Array(repeating: "CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES (1)", count: 16))
-        defer { withExtendedLifetime(sessions) { engine.engine.abandon() } }
+            before: Array(repeating: "INSERT INTO t VALUES (1)", count: 16))
+        defer { self.end(engine, sessions) }
         engine.log.commit(1)
         #expect((8...9).contains(responses.dropFirst().count { $0.now.end != nil }))
     }
@@ -39,8 +47,8 @@ import Testing
     @Test(arguments: [false, true]) func openTransactionDelaysTheEntryByFiveMillisecondsAtMost(_ isEarly: Bool) throws {
         let time = Time()
         let (engine, sessions, _) = try self.afterCommit(
-            before: Array(repeating: "BEGIN IMMEDIATE", count: 4), respondsEarly: isEarly, time: time)
-        defer { withExtendedLifetime(sessions) { engine.engine.abandon() } }
+            before: Array(repeating: "BEGIN IMMEDIATE; DELETE FROM t", count: 4), respondsEarly: isEarly, time: time)
+        defer { self.end(engine, sessions) }
         // Without early responses, the holder of the lock itself waits for the entry.
         #expect(engine.log.now.pending.count == (isEarly ? 0 : 1))
         time.now.withLock { $0 = $0 + .milliseconds(5) }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import struct DqliteRaft.Raft
 
-/// Elections after the leader has refused a connection (rule 57).
+/// Elections after the leader has refused a connection (rule 64).
 @Suite struct SuspicionTests {
     /// With heartbeats every 100 ms, a lease needs 100 ms * 10 / 9, and gets a margin of 25 ms.
     static let promise = Duration.microseconds(136_111)

@@ -51,10 +51,10 @@ extension Cluster {
         self.network.partition(partition, around: self.leader?.index, random: &self.random)
         self.checks.count("network partitions")
         self.trace(nil, "network partition: \(partition)")
-        if self.random.once(in: 2) { self.reportRefusals() }
+        if self.plan.reportsRefusals, self.random.once(in: 2) { self.reportRefusals() }
     }
 
-    /// Tells the nodes soon which of the others they cannot reach (rule 57).
+    /// Tells the nodes soon which of the others they cannot reach (rule 64).
     func reportRefusals() {
         guard self.plan.reportsRefusals else { return }
         for host in self.hosts {

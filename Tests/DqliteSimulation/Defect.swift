@@ -7,7 +7,7 @@ package enum Defect: String, CaseIterable, Sendable {
     case votesBeforeDurable, acknowledgesBeforeDurable, countsEarlierTerms, changesBeforeOwnCommit
     case usesCommittedConfiguration, leaseFromResponse, leaseJudgedAtTick, leaseAfterTimeoutNow, leaseBeforeApplied
     case votesAfterStart
-    /// A follower whose connection to the leader is refused votes before its promise has ended (rule 57).
+    /// A follower whose connection to the leader is refused votes before its promise has ended (rule 64).
     case suspicionEndsPromise
     /// A node that has lost its disks votes as if it still had them (rule 26).
     case keepsIdentity

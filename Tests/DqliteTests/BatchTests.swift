@@ -5,7 +5,7 @@ import Logging
 import TestSupport
 import Testing
 
-/// Atomic batches (rule 58).
+/// Atomic batches (rule 65).
 @Suite(.timeLimit(.minutes(2)))
 struct BatchTests {
     /// With the dqlite encoding, the client imitates batches, as it does for older nodes.

@@ -2,7 +2,7 @@ import Dqlite
 import DqliteTesting
 import Testing
 
-/// Transactions that share commits (rule 6), and elections after a leader has died (rule 57).
+/// Transactions that share commits (rule 6), and elections after a leader has died (rule 64).
 @Suite(.timeLimit(.minutes(2)))
 struct SharedCommitClusterTests {
     private struct Seen: Error { var count: Int }

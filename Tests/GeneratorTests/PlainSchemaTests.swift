@@ -39,13 +39,16 @@ import Testing
             #expect(message.comment == original.comment, "\(message.name)")
             #expect(message.native == nil, "\(message.name)")
             #expect(message.reservedNumbers == original.reservedNumbers, "\(message.name)")
-            #expect(message.oneofs.map(\.name) == original.oneofs.map(\.name), "\(message.name)")
+            let optionals = original.fields.filter(\.isOptional).map { "optional_\($0.name)" }
+            #expect(message.oneofs.map(\.name) == original.oneofs.map(\.name) + optionals, "\(message.name)")
             try #require(message.fields.map(\.name) == original.fields.map(\.name), "\(message.name)")
             for (field, same) in zip(message.fields, original.fields) {
                 let name: Comment = "\(message.name).\(field.name)"
                 #expect(field.number == same.number && field.type == same.type, name)
-                #expect(field.isRepeated == same.isRepeated && field.oneof == same.oneof, name)
-                #expect(field.comment == same.comment, name)
+                // An optional field becomes the only one of a oneof, which has its comment.
+                let own = same.isOptional ? field.oneof : nil
+                #expect(field.isRepeated == same.isRepeated && field.oneof == own ?? same.oneof, name)
+                #expect(own.map { message.oneofs[$0].comment } ?? field.comment == same.comment, name)
             }
         }
         for (enumeration, original) in zip(plain.enumerations, schema.enumerations) {

@@ -146,11 +146,11 @@ struct NodeWithClients: AsyncParsableCommand {
             // If the node cannot start, this task is canceled, and the process must end.
             while self.node.status == nil { try await Task.sleep(for: .milliseconds(10)) }
             printLine("READY with \(self.clients.count) clients")
-            await withGracefulShutdownHandler {
+            await withTaskCancellationOrGracefulShutdownHandler {
                 await withTaskGroup(of: Void.self) { group in
                     for client in self.clients { group.addTask { await client() } }
                 }
-            } onGracefulShutdown: {
+            } onCancelOrGracefulShutdown: {
                 self.run.isOver = true
             }
         }

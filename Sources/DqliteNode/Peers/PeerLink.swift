@@ -10,7 +10,7 @@ import Synchronization
 
 /// The connection on which this node sends messages to another node. It opens when there is a message to send,
 /// including after a failure. If a connection breaks, the link also tries a few new ones by itself, so that a follower
-/// soon learns whether its leader still accepts connections (rule 57).
+/// soon learns whether its leader still accepts connections (rule 64).
 ///
 /// The other node can have two addresses: the configured one, and a newer one that it has reported. If the node is not
 /// at the configured address, the link tries the reported one.

@@ -39,8 +39,8 @@ struct MachineScript<Machine: ConnectionStateMachine> {
     ) throws -> [Decision] {
         let request = OutgoingRequest(
             id: id, bytes: ByteBuffer(integer: id), responseKind: responseKind, canBeInterrupted: canBeInterrupted,
-            mayWrite: mayWrite, deadline: deadline, sessionID: session, closedSession: closes, sql: sql,
-            isInTransaction: isInTransaction, task: task, reader: reader)
+            mayWrite: mayWrite, deadline: deadline, sessionID: session, closedSession: closes, isCleanup: closes != 0,
+            sql: sql, isInTransaction: isInTransaction, task: task, reader: reader)
         return try self.run { machine, actions in machine.submit(request, actions: &actions) }
     }
 

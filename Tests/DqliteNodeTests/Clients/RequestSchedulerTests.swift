@@ -62,7 +62,7 @@ struct RequestSchedulerTests {
         #expect(try receive(3, for: 1).slot == .stateless(1))
         // The free slot that was used least recently changes its database.
         #expect(try receive(4, for: 1000).slot == .stateless(2))
-        #expect(try receive(5, for: 1, session: 1).refusal == FailureCode.error)
+        #expect(try receive(5, for: 1, session: 1).slot == .session(1))
     }
 
     @Test func localRequestsDoNotWait() throws {

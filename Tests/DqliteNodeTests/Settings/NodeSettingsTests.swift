@@ -43,8 +43,9 @@ import Testing
         for setting in Setting.all where setting.property?.contains(".") == true {
             // The files for TLS are valid only together.
             if setting.property?.hasPrefix("tls.") == true { continue }
+            let valid = ["77", "77s", "no", "yes"].compactMap { try? self.read([:], [setting.variable: $0]) }
             let settings = try #require(
-                ["77", "77s", "no"].lazy.compactMap { try? self.read([:], [setting.variable: $0]) }.first)
+                valid.first { properties($0.node).contains { before[$0.key] != $0.value && $0.key != "spellings" } })
             let changed = properties(settings.node).filter { before[$0.key] != $0.value && $0.key != "spellings" }
             let names = changed.keys.map {
                 $0.lowercased().replacing("chosen.", with: "").replacing("chosen", with: "")
