@@ -93,27 +93,44 @@ func run() error {
 	return nil
 }
 
-// compare prints one row. Its ratio is the median of the rounds' ratios.
+// compare prints one row.
 func compare(ctx context.Context, sides [2]*cluster, work workload, count int) error {
-	var rates, p50, p99 [2][]float64
+	var p50, p99 [2][]float64
+	cells, err := inTurns(func(side int) (float64, error) {
+		rate, latencies, err := measure(ctx, sides[side], work, count, time.Duration(*seconds*1e9))
+		if err != nil {
+			return 0, sides[side].explain(err)
+		}
+		p50[side] = append(p50[side], median(latencies))
+		p99[side] = append(p99[side], percentile(latencies, 99))
+		return rate, nil
+	})
+	if err != nil {
+		return err
+	}
+	fmt.Printf("| %s | %d | %s | %.2f : %.2f | %.2f : %.2f |\n",
+		work.title, count, cells, median(p50[0]), median(p50[1]), median(p99[0]), median(p99[1]))
+	return nil
+}
+
+// inTurns measures the sides 0 and 1 in each round. It returns the cells of a table: the median of each side, the
+// median of the rounds' ratios, and their range.
+func inTurns(measureSide func(side int) (float64, error)) (string, error) {
+	var values [2][]float64
 	var ratios []float64
 	for round := 0; round < *rounds; round++ {
 		// Alternate the order, because each side affects the disk for the next one.
 		for _, side := range []int{round % 2, 1 - round%2} {
-			rate, latencies, err := measure(ctx, sides[side], work, count, time.Duration(*seconds*1e9))
+			value, err := measureSide(side)
 			if err != nil {
-				return sides[side].explain(err)
+				return "", err
 			}
-			rates[side] = append(rates[side], rate)
-			p50[side] = append(p50[side], median(latencies))
-			p99[side] = append(p99[side], percentile(latencies, 99))
+			values[side] = append(values[side], value)
 		}
-		ratios = append(ratios, rates[0][round]/rates[1][round])
+		ratios = append(ratios, values[0][round]/values[1][round])
 	}
-	fmt.Printf("| %s | %d | %.0f | %.0f | %.2f | %.2f to %.2f | %.2f : %.2f | %.2f : %.2f |\n",
-		work.title, count, median(rates[0]), median(rates[1]), median(ratios), percentile(ratios, 0),
-		percentile(ratios, 100), median(p50[0]), median(p50[1]), median(p99[0]), median(p99[1]))
-	return nil
+	return fmt.Sprintf("%.0f | %.0f | %.2f | %.2f to %.2f", median(values[0]), median(values[1]), median(ratios),
+		percentile(ratios, 0), percentile(ratios, 100)), nil
 }
 
 func median(values []float64) float64 { return percentile(values, 50) }

@@ -146,25 +146,15 @@ func (v *versus) goSide(c *cluster, work workload, count int) side {
 	}
 }
 
-// compare prints one row. Its ratio is the median of the rounds' ratios.
+// compare prints one row.
 func (v *versus) compare(title string, count int, first, second side) {
-	var values [2][]float64
-	var ratios []float64
-	for round := 0; round < *rounds; round++ {
-		for _, index := range []int{round % 2, 1 - round%2} {
-			v.do(func() error {
-				value, err := []side{first, second}[index]()
-				values[index] = append(values[index], value)
-				return err
-			})
+	v.do(func() error {
+		cells, err := inTurns(func(index int) (float64, error) { return []side{first, second}[index]() })
+		if err == nil {
+			fmt.Printf("| %s | %d | %s |\n", title, count, cells)
 		}
-		if v.err != nil {
-			return
-		}
-		ratios = append(ratios, values[0][round]/values[1][round])
-	}
-	fmt.Printf("| %s | %d | %.0f | %.0f | %.2f | %.2f to %.2f |\n", title, count, median(values[0]), median(values[1]),
-		median(ratios), percentile(ratios, 0), percentile(ratios, 100))
+		return err
+	})
 }
 
 func (v *versus) do(step func() error) {

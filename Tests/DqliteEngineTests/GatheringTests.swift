@@ -1,21 +1,15 @@
-import DqliteRaft
-import Synchronization
 import Testing
 
 @testable import DqliteEngine
 
 /// Batches that wait for the transactions that are queued for the write lock.
 @Suite struct GatheringTests {
-    private final class Time: Sendable {
-        let now = Mutex(MonotonicInstant(.zero))
-    }
-
     /// Returns an engine in which a transaction has just ended, while each of the statements waited for its lock.
     private func afterCommit(
-        before statements: [String], respondsEarly: Bool = true, time: Time = Time()
+        before statements: [String], respondsEarly: Bool = true, time: ManualTime = ManualTime()
     ) throws -> (engine: TestEngine, sessions: [TestSession], responses: [CollectingSink]) {
         let engine = try TestEngine {
-            $0.time = { time.now.withLock { $0 } }
+            $0.time = { time.now }
             ($0.pacesBatches, $0.respondsEarly) = (true, respondsEarly)
         }
         engine.log.change { $0.commitsImmediately = false }
@@ -45,13 +39,13 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func openTransactionDelaysTheEntryByFiveMillisecondsAtMost(_ isEarly: Bool) throws {
-        let time = Time()
+        let time = ManualTime()
         let (engine, sessions, _) = try self.afterCommit(
             before: Array(repeating: "BEGIN IMMEDIATE; DELETE FROM t", count: 4), respondsEarly: isEarly, time: time)
         defer { self.end(engine, sessions) }
         // Without early responses, the holder of the lock itself waits for the entry.
         #expect(engine.log.now.pending.count == (isEarly ? 0 : 1))
-        time.now.withLock { $0 = $0 + .milliseconds(5) }
+        time.pass(.milliseconds(5))
         engine.engine.ring()
         engine.runJobs()
         #expect(engine.log.now.pending.count == 1)

@@ -8,16 +8,9 @@ import Testing
 
 /// An engine whose jobs run only when the test runs them.
 @Suite("An engine without threads") struct SteppedEngineTests {
-    private final class Time: Sendable {
-        private let span = Mutex(Duration.zero)
-
-        var now: MonotonicInstant { MonotonicInstant(self.span.withLock { $0 }) }
-        func pass(_ duration: Duration) { self.span.withLock { $0 += duration } }
-    }
-
     @Test("a batch is proposed again after a delay if the log's queue was full")
     func fullQueue() throws {
-        let time = Time()
+        let time = ManualTime()
         let engine = try TestEngine { $0.time = { time.now } }
         defer { engine.engine.abandon() }
         engine.log.change {
@@ -42,7 +35,7 @@ import Testing
 
     @Test("the file of a deleted database is removed even if it is in use when its last checkpoint ends")
     func removalIsRetried() throws {
-        let time = Time()
+        let time = ManualTime()
         let engine = try TestEngine { $0.time = { time.now } }
         defer { engine.engine.abandon() }
         engine.log.change { $0.commitsImmediately = false }
@@ -73,7 +66,7 @@ import Testing
 
     @Test("only unused read connections close")
     func unusedConnectionsClose() throws {
-        let time = Time()
+        let time = ManualTime()
         let engine = try TestEngine {
             $0.time = { time.now }
             $0.partSize = 16

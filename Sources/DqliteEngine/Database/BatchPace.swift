@@ -7,7 +7,7 @@ internal import DqliteRaft
 struct BatchPace {
     private static let slowCommit = Duration.milliseconds(10)
     private static let batchesPerCommit = 8
-    static let longestGathering = Duration.milliseconds(5)
+    private static let longestGathering = Duration.milliseconds(5)
 
     /// How long the last commit has taken.
     var commitTime = Duration.zero

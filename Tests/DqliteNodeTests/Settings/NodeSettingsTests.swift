@@ -44,9 +44,10 @@ import Testing
             // The files for TLS are valid only together.
             if setting.property?.hasPrefix("tls.") == true { continue }
             let valid = ["77", "77s", "no", "yes"].compactMap { try? self.read([:], [setting.variable: $0]) }
-            let settings = try #require(
-                valid.first { properties($0.node).contains { before[$0.key] != $0.value && $0.key != "spellings" } })
-            let changed = properties(settings.node).filter { before[$0.key] != $0.value && $0.key != "spellings" }
+            let changes = valid.map { settings in
+                properties(settings.node).filter { before[$0.key] != $0.value && $0.key != "spellings" }
+            }
+            let changed = try #require(changes.first { !$0.isEmpty })
             let names = changed.keys.map {
                 $0.lowercased().replacing("chosen.", with: "").replacing("chosen", with: "")
             }
