@@ -287,6 +287,14 @@ public final class DqliteDatabase: Service {
                 }
                 return
             } catch {
+                // The other databases of a cluster need this node, and so does the repair of this one.
+                if error.isDamage, self.status?.servers.count != 1 {
+                    if self.migrations.migrations.isEmpty { return }
+                    self.logger.error(
+                        "The migrations wait for a good copy of the database", metadata: ["error": "\(error)"])
+                    try? await Task.sleep(for: .seconds(5))
+                    continue
+                }
                 // Without a majority, the call times out. Try again, because the other nodes may start much later.
                 guard error.code == .noLeader || error.code == .deadlineExceeded || error.isTemporary else {
                     throw error

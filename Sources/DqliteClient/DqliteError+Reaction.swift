@@ -56,6 +56,9 @@ extension DqliteError {
     /// leader has failed, another transaction held the write lock, or the call has timed out before it could run.
     public var canBeRetried: Bool { self.outcome == .notCommitted && self.reaction(of: .program) != .fail }
 
+    /// Whether a database is damaged, and no member that responds has a good copy (rule 45).
+    package var isDamage: Bool { self.code == .sqlite && self.server?.extendedResultCode == FailureCode.corrupt }
+
     /// Whether a transaction that failed with this error may succeed if it runs again immediately.
     package var isTemporary: Bool { self.reaction(of: .transaction) != .fail }
 }

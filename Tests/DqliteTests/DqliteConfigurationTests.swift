@@ -90,7 +90,7 @@ import Testing
 }
 
 /// Records the messages of warnings and errors.
-private final class MessageLog: LogHandler {
+final class MessageLog: LogHandler {
     let messages = Mutex<[String]>([])
 
     var logLevel: Logger.Level {

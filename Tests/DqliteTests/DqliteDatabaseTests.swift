@@ -2,6 +2,7 @@ import Dqlite
 import Foundation
 import Logging
 import ServiceLifecycle
+import Synchronization
 import TestSupport
 import Testing
 
@@ -183,6 +184,46 @@ struct DqliteDatabaseTests {
                     #expect(try await copy.value("SELECT count(*) FROM book", as: Int.self, options: stale) == rows)
                 }
                 #expect(rows > 0 && copy.status?.servers.count { $0.role == .voter } == 3)
+            }
+        }
+    }
+
+    /// If the programs ended, no node would be left to serve the other databases, or to delete the lost one.
+    @Test func programsStartWithoutAGoodCopyOfTheirDatabase() async throws {
+        try await withTemporaryDirectory { path in
+            let (addresses, log) = (Self.freeAddresses(3), MessageLog())
+            func copies() -> [DqliteDatabase] {
+                addresses.indices.map { index in
+                    var configuration = DqliteConfiguration(
+                        members: addresses, address: addresses[index], dataDirectory: "\(path)/\(index)")
+                    configuration.node.storage.checkpointIdleLimit = .milliseconds(10)
+                    return DqliteDatabase(
+                        "library", configuration: configuration,
+                        migrations: index == 0 ? DqliteMigrations([]) : Self.migrations,
+                        logger: Logger(label: "test") { _ in log })
+                }
+            }
+            let (first, second) = (copies(), copies())
+            try await Self.run(first) {
+                for copy in first { try await copy.waitUntilReady() }
+                try await first[0].database(named: "other").execute("CREATE TABLE t AS SELECT 7")
+                for index in 0...2 {
+                    let file = "\(path)/\(index)/checksums/library"
+                    while !FileManager.default.fileExists(atPath: file) { try await Task.sleep(for: .milliseconds(5)) }
+                }
+            }
+            for index in 0...2 { try FileManager.default.removeItem(atPath: "\(path)/\(index)/databases/library") }
+            try await Self.run(second) {
+                try await second[0].waitUntilReady()
+                let error = await #expect(throws: DqliteError.self) { try await second[0].execute("DELETE FROM book") }
+                #expect(error?.server?.extendedResultCode == 11)
+                while log.messages.withLock({ $0.count { $0.hasPrefix("The migrations wait") } }) < 2 {
+                    try await Task.sleep(for: .milliseconds(50))
+                }
+                #expect(try await second[1].database(named: "other").value("SELECT * FROM t", as: Int.self) == 7)
+                try await second[0].deleteDatabase(named: "library")
+                for copy in second { try await copy.waitUntilReady() }
+                #expect(try await second[2].value("SELECT count(*) FROM book", as: Int.self) == 0)
             }
         }
     }
