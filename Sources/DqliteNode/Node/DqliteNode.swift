@@ -114,9 +114,16 @@ public final class DqliteNode: Service {
                 try await self.recallMembers(fromLog: directory.log)
                 let hasLeader = try await self.waitForLeader(after: error, as: place.id, founders)
                 damage = hasLeader ? error.damage.map { Damage(problem: $0) } : nil
+            } catch let error as DqliteNodeError where directory.isRepairing {
+                if try await self.waitForSpace(after: error, in: directory) { continue }
+                return
             }
             guard let damage, !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
-            try await self.setAside(damage, in: directory)
+            do throws(DqliteNodeError) {
+                try await self.setAside(damage, in: directory)
+            } catch {
+                guard try await self.waitForSpace(after: error, in: directory) else { return }
+            }
         }
     }
 

@@ -73,8 +73,25 @@ extension DqliteNode {
         return hasLeader != nil
     }
 
+    /// Waits until the disk has space for a new log, because the replacement of the data has failed. The program may
+    /// use the other nodes meanwhile.
+    ///
+    /// - Returns: `false` if the service has ended in the meantime.
+    /// - Throws: `error` if the disk has that space already.
+    func waitForSpace(after error: DqliteNodeError, in directory: DataDirectory) async throws -> Bool {
+        let needed = 2 * self.configuration.log.segmentSize
+        @Sendable func hasSpace() -> Bool { DiskSpace(at: directory.path)?.free ?? .max >= needed }
+        if try await Self.blocking(hasSpace) { throw error }
+        self.logger.error(
+            "The repair of this node waits for disk space", metadata: ["error": "\(error)", "bytes": "\(needed)"])
+        let wait: Void? = try? await cancelWhenGracefulShutdown {
+            try await Backoff().retry { try await Self.blocking(hasSpace) }
+        }
+        return wait != nil
+    }
+
     /// Moves the data aside, so that the node starts empty.
-    func setAside(_ damage: Damage, in directory: DataDirectory) async throws {
+    func setAside(_ damage: Damage, in directory: DataDirectory) async throws(DqliteNodeError) {
         do {
             try await Self.blocking { try directory.setAside(damage) }
         } catch {

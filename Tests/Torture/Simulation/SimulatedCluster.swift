@@ -127,7 +127,9 @@ actor SimulatedCluster {
         self.machines[number]!.process = nil
         self.readLog(of: number)
         self.trace("node \(number) ends with \(exitDescription(status))")
-        guard status == 0 ? !machine.isStopping : status & 0x7f != 0 || !machine.mayFail else { return }
+        // A node in repair waits for space.
+        let mayFail = machine.mayFail && !DamageAlarms.isReplacingData(in: machine.disk.path + "/data")
+        guard status == 0 ? !machine.isStopping : status & 0x7f != 0 || !mayFail else { return }
         let lines = ((try? String(contentsOfFile: machine.log, encoding: .utf8)) ?? "").split(separator: "\n")
         self.report(.node, "node \(number) ended with \(exitDescription(status)) after: \(lines.last ?? "")")
     }
