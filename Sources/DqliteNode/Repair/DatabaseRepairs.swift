@@ -3,8 +3,10 @@ import Synchronization
 
 /// The damaged databases of a member, and the state of their other copies (rule 45).
 final class DatabaseRepairs: Sendable {
-    /// The number of databases that a member fetches at the same time, and the number that it sends.
-    static let maximumTransfers = 8
+    /// The number of large databases that a member fetches at the same time, and likewise that of small ones.
+    static let maximumTransfers = 4
+    /// The largest size of a small database, in bytes.
+    private static let smallSize = 16 << 20
     /// How long a member must report that it has no usable copy. Before that, it may only be starting or catching up.
     private static let patience = Duration.seconds(2)
 
@@ -24,14 +26,20 @@ final class DatabaseRepairs: Sendable {
         /// For each copy that differs from most others and was not moved aside yet, the members that agree.
         var majorities: [DatabaseKey: [UInt64]] = [:]
         var disputed: Set<DatabaseKey> = []
-        var sending = 0
+        /// The number of databases that this member is sending to each other one.
+        var sending: [NodeID: Int] = [:]
     }
 
     private let state = Mutex(State())
-    /// Contains an element for each fetch that may begin.
-    private let permits = AsyncStream.makeStream(of: Void.self)
+    /// Each stream contains an element for each fetch that may begin.
+    private let permits = (small: AsyncStream.makeStream(of: Void.self), large: AsyncStream.makeStream(of: Void.self))
 
-    init() { for _ in 0..<Self.maximumTransfers { self.permits.continuation.yield() } }
+    init() {
+        for _ in 0..<Self.maximumTransfers {
+            self.permits.small.continuation.yield()
+            self.permits.large.continuation.yield()
+        }
+    }
 
     var isEmpty: Bool { self.state.withLock { $0.repairs.isEmpty } }
 
@@ -49,23 +57,28 @@ final class DatabaseRepairs: Sendable {
         }
     }
 
-    /// Runs `body` when fewer than ``maximumTransfers`` others are running.
-    func withPermit<Value>(_ body: () async throws -> Value) async throws -> Value {
-        guard await self.permits.stream.contains(where: { true }) else { throw CancellationError() }
-        defer { self.permits.continuation.yield() }
+    /// Runs `body` when a fetch may begin. A small database never waits for large ones.
+    ///
+    /// - Parameter size: The size of the damaged file, or `nil` if it is not known.
+    func withPermit<Value>(size: Int?, _ body: () async throws -> Value) async throws -> Value {
+        let permits = size ?? .max <= Self.smallSize ? self.permits.small : self.permits.large
+        guard await permits.stream.contains(where: { true }) else { throw CancellationError() }
+        defer { permits.continuation.yield() }
         return try await body()
     }
 
-    /// Returns `false` if too many databases are being sent. Otherwise, call ``endSending()`` later.
-    func beginSending() -> Bool {
+    /// Returns `false` if too many databases are being sent to a node. Otherwise, call ``endSending(to:)`` later.
+    func beginSending(to node: NodeID) -> Bool {
         self.state.withLock { state in
-            guard state.sending < Self.maximumTransfers else { return false }
-            state.sending += 1
+            guard state.sending[node] ?? 0 < 2 * Self.maximumTransfers else { return false }
+            state.sending[node, default: 0] += 1
             return true
         }
     }
 
-    func endSending() { self.state.withLock { $0.sending -= 1 } }
+    func endSending(to node: NodeID) {
+        self.state.withLock { $0.sending[node] = $0.sending[node].flatMap { $0 > 1 ? $0 - 1 : nil } }
+    }
 
     // MARK: Other copies
 

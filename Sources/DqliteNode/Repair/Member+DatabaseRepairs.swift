@@ -42,9 +42,14 @@ extension Member {
             guard let engine = self.engines.engine else { return false }
             guard let problem = engine.problem(of: key) else { return self.repairs.end(key) }
             do {
-                let source = try await self.repairs.withPermit { try await self.attemptRepair(of: key, in: engine) }
+                let path = "\(self.directory.databases)/\(key)"
+                let size = try? await DqliteNode.blocking { try PageFile(reading: path).size }
+                let source = try await self.repairs.withPermit(size: size) {
+                    try await self.attemptRepair(of: key, in: engine)
+                }
                 self.logger.notice(
-                    "Repaired a database", metadata: ["dqlite.database": "\(key)", "dqlite.peer": "\(source)"])
+                    source == self.id ? "Deleted a damaged database" : "Repaired a database",
+                    metadata: ["dqlite.database": "\(key)", "dqlite.peer": "\(source)"])
                 return engine.problem(of: key) == nil && self.repairs.end(key)
             } catch {
                 try Task.checkCancellation()

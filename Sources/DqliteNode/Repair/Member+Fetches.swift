@@ -65,7 +65,9 @@ extension Member {
             guard let engine = self.engines.engine, !self.driver.awaitsComparison.load(ordering: .relaxed) else {
                 throw SnapshotError(.rejected, "the node is not ready")
             }
-            guard self.repairs.beginSending() else { throw SnapshotError(.limit, "the node sends too many databases") }
+            guard self.repairs.beginSending(to: node) else {
+                throw SnapshotError(.limit, "the node sends too many databases")
+            }
             do throws(EngineError) {
                 try Engine.checkFileName(name)
                 let key = DatabaseKey(name)
@@ -73,11 +75,11 @@ extension Member {
                 let isMember = self.driver.view.configuration[node] != nil
                 return try engine.beginCopy(of: key, withholding: !isMember || self.repairs.disputed.contains(key))
             } catch {
-                self.repairs.endSending()
+                self.repairs.endSending(to: node)
                 throw SnapshotError(.engine, error.message)
             }
         } ended: {
-            self.repairs.endSending()
+            self.repairs.endSending(to: node)
         }
     }
 }

@@ -38,6 +38,30 @@ import Testing
         }
     }
 
+    @Test func smallDatabaseDoesNotWaitForLargeOnes() async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.waitForFiles()
+            let repairs = try #require(cluster.nodes.node(2)?.member.withLock { $0 }).repairs
+            let running = Watchers(0)
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for _ in 0..<20 {
+                    group.addTask {
+                        try await repairs.withPermit(size: 1 << 30) {
+                            running.change { $0 += 1 }
+                            try await running.wait(until: { $0 < 0 })
+                        }
+                    }
+                }
+                try await running.wait(until: { $0 >= DatabaseRepairs.maximumTransfers })
+                try cluster.flip("test", on: 2)
+                try await cluster.verify()
+                try await cluster.waitForRepair()
+                #expect(running.current == DatabaseRepairs.maximumTransfers)
+                group.cancelAll()
+            }
+        }
+    }
+
     @Test func repairsLoseNoWriteOfABusyDatabase() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.client.execute("CREATE TABLE busy (v); CREATE TABLE large (v)")
