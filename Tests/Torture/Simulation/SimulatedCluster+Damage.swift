@@ -52,6 +52,7 @@ extension SimulatedCluster {
         self.wasDamagedBeforeVersion4 = status.version ?? 0 < 4
         for number in Self.numbers {
             self.machines[number]!.mayRaiseAlarm = false
+            self.machines[number]!.lacksLogFile = false
             self.machines[number]!.mayReplaceData = self.wasDamagedBeforeVersion4
         }
         (self.guardedDatabases, self.abandonedDatabases) = ([], [])
@@ -95,6 +96,7 @@ extension SimulatedCluster {
         self.trace("node \(number) is damaged: \(description)")
         self.machines[number]!.mayRaiseAlarm = true
         if damage.file == .identity || damage.file == .segment { self.machines[number]!.mayReplaceData = true }
+        if damage.file == .segment { self.machines[number]!.lacksLogFile = true }
         self.losses += 1
         for name in description.split(separator: " ") where name.hasPrefix("/databases/") {
             if let file = inode(at: path + name) { self.spoiledFiles.insert(file) }

@@ -23,6 +23,8 @@ actor SimulatedCluster {
         var mayRaiseAlarm = false
         /// Whether its damage may need more than the repair of single databases.
         var mayReplaceData = true
+        /// Whether the process may be writing to a log file that a fault has deleted. Only its next scan shows that.
+        var lacksLogFile = false
         /// The journals of the clients in its processes, and whether the last one belongs to the current process.
         var journals: [String] = []
         var hasClients = false
@@ -149,7 +151,7 @@ actor SimulatedCluster {
         let version = self.isUpgraded ? nil : self.plan.firstVersion
         machine.starts += 1
         machine.hasClients = version != nil || self.random.chance(75)
-        (machine.mayFail, machine.isStopping) = (machine.hasFullDisk, false)
+        (machine.mayFail, machine.isStopping, machine.lacksLogFile) = (machine.hasFullDisk, false, false)
         var command = (Programs.current.dqlite, ["node", "--settings-file", file])
         if machine.hasClients {
             machine.journals.append("\(disk).\(machine.starts).")
@@ -234,7 +236,9 @@ actor SimulatedCluster {
             for situation in Situation.allCases where situation.message.map({ strstr(String(line), $0) }) ?? nil != nil
             {
                 self.count(situation)
-                guard situation == .replacedData, !machine.mayReplaceData else { continue }
+                guard situation == .replacedData else { continue }
+                self.machines[number]!.lacksLogFile = false
+                if machine.mayReplaceData { continue }
                 self.report(.lost, "node \(number) has given up all its data because of a database")
             }
         }

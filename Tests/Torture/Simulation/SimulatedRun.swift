@@ -236,7 +236,9 @@ extension SimulatedCluster {
         self.count(.checkedDisks)
         var holders: [Int] = []
         for number in Self.numbers where holders.count < 2 {
-            if self.machines[number]!.disk.hasDurably(mark, inDatabase: name) { holders.append(number) }
+            let machine = self.machines[number]!
+            // The fault has destroyed that copy in advance.
+            if machine.lacksLogFile || machine.disk.hasDurably(mark, inDatabase: name) { holders.append(number) }
         }
         if holders.count < 2 { self.report(.lost, "an acknowledged write is durable only on the nodes \(holders)") }
     }
