@@ -62,13 +62,7 @@ final class ClusterNetwork: Sendable {
         for link in self.state.withLock({ select(&$0) }) { link.channel.close(promise: nil) }
     }
 
-    func pause(_ id: UInt64) {
-        let links = self.state.withLock { state in
-            state.paused.insert(id)
-            return state.links.values.filter { $0.owner == id }
-        }
-        for link in links { link.channel.eventLoop.execute { link.valve.value.close() } }
-    }
+    func pause(_ id: UInt64) { self.state.withLock { _ = $0.paused.insert(id) } }
 
     func resume(_ id: UInt64) {
         let links = self.state.withLock { state in
@@ -76,6 +70,10 @@ final class ClusterNetwork: Sendable {
             return state.links.values.filter { $0.owner == id }
         }
         for link in links { link.channel.eventLoop.execute { link.valve.value.open() } }
+    }
+
+    fileprivate func blocks(from owner: UInt64, to target: UInt64?) -> Bool {
+        self.state.withLock { $0.paused.contains(owner) || !$0.allows(from: owner, to: target) }
     }
 
     // MARK: Connections
@@ -103,31 +101,44 @@ final class ClusterNetwork: Sendable {
     }
 
     private func add(_ channel: any Channel, from owner: UInt64, to target: UInt64?) throws {
-        let valve = Valve()
+        let valve = Valve(network: self, owner: owner, target: target)
         try channel.pipeline.syncOperations.addHandler(valve, position: .first)
         let link = Link(
             owner: owner, target: target, channel: channel, valve: NIOLoopBound(valve, eventLoop: channel.eventLoop))
-        let isPaused = try self.state.withLock { state in
+        try self.state.withLock { state in
             guard state.allows(from: owner, to: target) else { throw Disconnected() }
             state.links[ObjectIdentifier(channel)] = link
-            return state.paused.contains(owner)
         }
-        if isPaused { valve.close() }
         channel.closeFuture.whenComplete { _ in self.state.withLock { $0.links[ObjectIdentifier(channel)] = nil } }
     }
 }
 
-/// Holds back everything that a connection receives and sends while its node is paused.
+/// Holds back everything that a connection receives and sends while it is interrupted.
+///
+/// It asks the network each time, because a task on its event loop could run after the test's next request has arrived.
 private final class Valve: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
+    private let network: ClusterNetwork
+    private let owner: UInt64
+    private let target: UInt64?
     private var context: ChannelHandlerContext?
     private var isClosed = false
     private var received: [ByteBuffer] = []
     private var written: [(ByteBuffer, EventLoopPromise<Void>?)] = []
+
+    init(network: ClusterNetwork, owner: UInt64, target: UInt64?) {
+        (self.network, self.owner, self.target) = (network, owner, target)
+    }
+
+    /// Closes the valve if the connection is interrupted, and returns whether it is closed.
+    private func holdsBack() -> Bool {
+        if self.network.blocks(from: self.owner, to: self.target) { self.isClosed = true }
+        return self.isClosed
+    }
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
@@ -138,7 +149,7 @@ private final class Valve: ChannelDuplexHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard self.isClosed else { return context.fireChannelRead(data) }
+        guard self.holdsBack() else { return context.fireChannelRead(data) }
         self.received.append(self.unwrapInboundIn(data))
     }
 
@@ -147,7 +158,7 @@ private final class Valve: ChannelDuplexHandler {
     }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        guard self.isClosed else { return context.write(data, promise: promise) }
+        guard self.holdsBack() else { return context.write(data, promise: promise) }
         self.written.append((self.unwrapOutboundIn(data), promise))
     }
 
@@ -155,11 +166,10 @@ private final class Valve: ChannelDuplexHandler {
         if !self.isClosed { context.flush() }
     }
 
-    func close() { self.isClosed = true }
-
     func open() {
         guard self.isClosed, let context = self.context else { return }
         self.isClosed = false
+        if self.holdsBack() { return }
         let (received, written) = (self.received, self.written)
         (self.received, self.written) = ([], [])
         for (bytes, promise) in written { context.write(self.wrapOutboundOut(bytes), promise: promise) }

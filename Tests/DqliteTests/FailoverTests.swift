@@ -46,6 +46,19 @@ struct FailoverTests {
         }
     }
 
+    @Test func pauseHoldsBackTheNextRequest() async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: Self.migrations) { cluster, database in
+            for _ in 0..<50 {
+                try await database.execute("DELETE FROM book")
+                cluster.pause(1)
+                await #expect(throws: DqliteError.self) {
+                    try await database.withConnection(options: DqliteCallOptions(timeout: .milliseconds(20))) { _ in }
+                }
+                cluster.resume(1)
+            }
+        }
+    }
+
     @Test func clientReplacesDeadMember() async throws {
         try await DqliteTestCluster.with(migrations: Self.migrations) { cluster, database in
             let leader = try await cluster.leader()
