@@ -94,8 +94,10 @@ let package = Package(
         // Raft and its log.
         .target(name: "DqliteRaft", swiftSettings: settings),
         .target(name: "DqliteThreads", swiftSettings: settings),
+        .target(name: "CChecksum"),
         .target(
-            name: "DqliteLog", dependencies: ["DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
+            name: "DqliteLog",
+            dependencies: ["CChecksum", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
             swiftSettings: settings),
         .executableTarget(
             name: "log-benchmark", dependencies: ["DqliteLog", "DqliteRaft", "DqliteThreads"],
@@ -103,7 +105,7 @@ let package = Package(
 
         // Node.
         .systemLibrary(name: "CSQLite"),
-        .target(name: "CReplicaPager", dependencies: ["CSQLite"]),
+        .target(name: "CReplicaPager", dependencies: ["CChecksum", "CSQLite"]),
         .target(name: "CSQLFunctions", dependencies: ["CSQLite"]),
         .target(
             name: "DqliteEngine",

@@ -59,8 +59,9 @@ struct Record: Sendable {
             self.head = Self.head(bodySize: bodySize) { body.encodeDqlite(into: &$0, revision: 0) }
         }
         self.bodySize = bodySize
-        var checksum = CRC32C()
-        self.head.withUnsafeBytes { checksum.update(UnsafeRawBufferPointer(rebasing: $0[Self.headerSize...])) }
+        var checksum = self.head.withUnsafeBytes {
+            BodyChecksum(UnsafeRawBufferPointer(rebasing: $0[Self.headerSize...]))
+        }
         if case .entries(let entries) = effect {
             for entry in entries { entry.data.withUnsafeBytes { checksum.update($0) } }
         }

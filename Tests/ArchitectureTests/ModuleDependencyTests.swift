@@ -17,7 +17,7 @@ import Testing
         "DqliteCertificates": [
             "Crypto", "DqliteMembership", "DqliteTransport", "Foundation", "FoundationEssentials", "SwiftASN1", "X509",
         ],
-        "DqliteLog": ["DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
+        "DqliteLog": ["CChecksum", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
         "DqliteEngine": [
             "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire",
         ],
@@ -72,7 +72,8 @@ import Testing
     /// C modules use libraries through headers, so the same rule applies to their includes.
     @Test(arguments: [
         ("CDqliteProtocol", ["protobuf-c/protobuf-c.h"]),
-        ("CReplicaPager", ["sqlite3.h", "cpuid.h", "malloc.h"]),
+        ("CChecksum", ["cpuid.h"]),
+        ("CReplicaPager", ["sqlite3.h", "crc32c.h", "malloc.h"]),
         ("CSQLFunctions", ["sqlite3.h"]),
     ])
     func includesOnlyAllowedHeaders(module: String, libraries: [String]) throws {

@@ -2,6 +2,7 @@ import DqliteRaft
 import DqliteWire
 import Foundation
 import LogSimulation
+import TestSupport
 import Testing
 
 @testable import DqliteLog
@@ -50,6 +51,18 @@ import Testing
                 try text.write(to: file, atomically: true, encoding: .utf8)
             }
             #expect(try String(contentsOf: file, encoding: .utf8) == text, "\(name)")
+        }
+    }
+
+    @Test func bodiesHaveTheSameChecksumAtEachAlignment() {
+        var random = SeededRandom(seed: 1)
+        let bytes = (0..<100).map { _ in UInt8(random.below(256)) }
+        for start in 0...8 {
+            for split in start...100 {
+                var checksum = bytes[start..<split].withUnsafeBytes { BodyChecksum($0) }
+                bytes[split...].withUnsafeBytes { checksum.update($0) }
+                #expect(checksum.value == CRC32C.checksum(Array(bytes[start...])))
+            }
         }
     }
 
