@@ -53,8 +53,9 @@ extension SimulatedRun {
         try Data().write(to: URL(filePath: file))
         try runSQLite("CREATE TABLE item (a)", in: file)
         await self.require("a lost database cannot be \(deletes ? "deleted" : "replaced")", within: .seconds(60)) {
-            if deletes { return try await client.deleteDatabase(named: name) }
-            try await client.importDatabase(named: name, from: file, replacing: true)
+            guard deletes else { return try await client.importDatabase(named: name, from: file, replacing: true) }
+            // An earlier call may have succeeded after its timeout.
+            if try await client.databaseNames().contains(name) { try await client.deleteDatabase(named: name) }
         }
         await self.cluster.count(.lostDatabase)
     }
