@@ -1,7 +1,7 @@
 internal import CReplicaPager
 package import DqliteRaft
 
-/// Computes the digest that a received file will have after redo, without changing the file (rule 45).
+/// Computes the digest that a received file will have after redo (rule 45).
 ///
 /// Add all pages of the file, and then the entries from the start of the copy to its intent. The check follows the
 /// pager: only the last part of a batch has an effect, and pages beyond the size in page 1 are dropped.
@@ -20,6 +20,8 @@ package struct CopyCheck: Sendable {
     package init(_ key: DatabaseKey) { self.key = key }
 
     package var digest: UInt64 { PageChecksums(values: self.checksums).digest }
+
+    package var hasUnfinishedBatch: Bool { !self.parts.isEmpty }
 
     /// Adds the next page of the file.
     package mutating func add(page: [UInt8]) {
@@ -50,5 +52,33 @@ package struct CopyCheck: Sendable {
             }
             (self.parts, self.newestEntry) = ([], entry.index)
         }
+    }
+
+    // MARK: Bringing the file up to date
+
+    /// Writes those pages of added entries that the database has now. Pass the entries in order.
+    package func writePages(of entries: [Entry], to file: PageFile) throws {
+        for entry in entries where entry.change?.database == self.key {
+            try entry.forEachPage { number, page in
+                guard number <= self.checksums.count,
+                    self.checksums[number - 1] == rp_page_checksum(page, UInt32(number))
+                else { return }
+                try file.write(page, number: number)
+            }
+        }
+    }
+
+    /// Gives the file its size, and makes it durable.
+    package func finish(_ file: PageFile) throws(EngineError) {
+        try file.resize(toPages: self.checksums.count)
+        // The database may have shrunk, and grown again without writing these pages.
+        let zeros = [UInt8](repeating: 0, count: PageFile.pageSize)
+        for (position, checksum) in self.checksums.enumerated() where checksum == 0 {
+            guard let page = file.page(position + 1), rp_page_checksum(page, UInt32(position + 1)) != 0 else {
+                continue
+            }
+            try file.write(zeros, number: position + 1)
+        }
+        try file.sync()
     }
 }

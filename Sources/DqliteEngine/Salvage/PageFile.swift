@@ -22,10 +22,12 @@ package final class PageFile {
     /// Opens a file only for reading.
     package convenience init(reading path: String) throws(EngineError) { try self.init(path, flags: O_RDONLY) }
 
+    package convenience init(changing path: String) throws(EngineError) { try self.init(path, flags: O_RDWR) }
+
     /// Creates a file of zeros. It must not exist.
     package convenience init(creating path: String, pages: Int) throws(EngineError) {
         try self.init(path, flags: O_RDWR | O_CREAT | O_EXCL)
-        guard ftruncate(self.descriptor, off_t(pages * Self.pageSize)) == 0 else { throw Self.failure("write", path) }
+        try self.resize(toPages: pages)
     }
 
     private init(_ path: String, flags: CInt) throws(EngineError) {
@@ -54,6 +56,11 @@ package final class PageFile {
         errno = ENOSPC
         let count = pwrite(self.descriptor, page, Self.pageSize, off_t((number - 1) * Self.pageSize))
         guard count == Self.pageSize else { throw Self.failure("write", self.path) }
+    }
+
+    func resize(toPages count: Int) throws(EngineError) {
+        let size = off_t(count * Self.pageSize)
+        guard ftruncate(self.descriptor, size) == 0 else { throw Self.failure("write", self.path) }
     }
 
     package func sync() throws(EngineError) {

@@ -18,7 +18,7 @@ struct DatabaseRepair: Sendable {
     }
 
     /// The reason why a member's copy is of no use: it is damaged too, or the log lacks the entries that follow it.
-    struct NoUsableCopy: Error {}
+    struct NoUsableCopy: Error { var reason: String }
 
     /// The number of bytes that a thread reads before the attempt can be canceled.
     private static let step = 4 << 20
@@ -47,15 +47,18 @@ struct DatabaseRepair: Sendable {
     /// Replaces the database with the copy of a member.
     func fetch(from node: NodeID) async throws {
         try await self.replace { file in
+            let oldest = min(self.oldestStart, self.member.log.firstIndex.previous)
             let snapshot = try await self.member.fetchDatabase(
-                self.key, from: node, into: file.folder, startingAtOrAfter: self.oldestStart, space: self.engine.space)
+                self.key, from: node, into: file.folder, startingAtOrAfter: oldest, space: self.engine.space)
             let start = snapshot.metadata.index
             guard let database = snapshot.databases.first else {
                 try await DqliteNode.blocking { try file.createBlank() }
-                return Copy(start: start, intent: start)
+                return try await self.advance(file, Copy(start: start, intent: start))
             }
-            guard database.digest != CheckpointProgress.lostDigest else { throw NoUsableCopy() }
-            return Copy(start: start, intent: database.intent, digest: database.digest)
+            guard database.digest != CheckpointProgress.lostDigest else {
+                throw NoUsableCopy(reason: "it is damaged, disputed, or not ready")
+            }
+            return try await self.advance(file, Copy(start: start, intent: database.intent, digest: database.digest))
         }
     }
 
@@ -99,12 +102,44 @@ struct DatabaseRepair: Sendable {
         try await self.catchUp(restored, after: copy.start)
     }
 
-    /// Returns the checkpoint record for a file, if redo will give it the digest that its sender has named.
-    private func verify(_ file: FetchedFile, _ copy: Copy) async throws -> CheckpointProgress {
+    /// Writes the pages of later entries into a file that starts before ``oldestStart``. Redo could not rely on these
+    /// entries, because the log may remove them at any time.
+    private func advance(_ file: FetchedFile, _ copy: Copy) async throws -> Copy {
+        guard copy.start < self.oldestStart else { return copy }
+        let (verified, last) = (max(copy.start, copy.intent), max(self.oldestStart, copy.intent))
+        try await self.waitUntilSettled(last)
+        var check = try await self.check(file, copy)
+        try await self.forEachStep(after: verified, through: last) { entries in
+            for entry in entries { check.add(entry) }
+        }
+        guard self.member.log.firstIndex <= copy.start.next, !check.hasUnfinishedBatch else {
+            throw NoUsableCopy(reason: "the log cannot complete it after entry \(copy.start)")
+        }
+        try await self.forEachStep(after: copy.start, through: last) { [check] entries in
+            try await DqliteNode.blocking { try check.writePages(of: entries, to: PageFile(changing: file.path)) }
+        }
+        try await DqliteNode.blocking { [check] in try check.finish(PageFile(changing: file.path)) }
+        return Copy(start: last, intent: last, digest: check.isBlank ? 0 : check.digest)
+    }
+
+    private func waitUntilSettled(_ index: LogIndex) async throws {
         try await Self.polling.retry {
             try self.engine.checkOpen()
-            return self.settledIndex >= max(copy.start, copy.intent)
+            return self.settledIndex >= index
         }
+    }
+
+    /// Returns the checkpoint record for a file, if redo will give it the digest of the copy.
+    private func verify(_ file: FetchedFile, _ copy: Copy) async throws -> CheckpointProgress {
+        try await self.waitUntilSettled(max(copy.start, copy.intent))
+        let check = try await self.check(file, copy)
+        let intent = copy.intent > copy.start ? copy.intent : try await self.lastChange(of: copy)
+        return CheckpointProgress(
+            intent: intent, done: min(intent, copy.start), needsFile: copy.digest != 0, digest: check.digest)
+    }
+
+    /// Returns the state of a file after the entries up to its intent. Throws unless that has the digest of the copy.
+    private func check(_ file: FetchedFile, _ copy: Copy) async throws -> CopyCheck {
         var check = CopyCheck(self.key)
         let count = try await DqliteNode.blocking { try PageFile(reading: file.path).size / PageFile.pageSize }
         for first in stride(from: 1, through: count, by: Self.step / PageFile.pageSize) {
@@ -125,9 +160,7 @@ struct DatabaseRepair: Sendable {
         guard copy.digest == 0 ? check.isBlank : check.digest == copy.digest,
             copy.intent <= copy.start || check.newestEntry == copy.intent
         else { throw SnapshotError(.damaged, "the received copy does not match its digest") }
-        let intent = copy.intent > copy.start ? copy.intent : try await self.lastChange(of: copy)
-        return CheckpointProgress(
-            intent: intent, done: min(intent, copy.start), needsFile: copy.digest != 0, digest: check.digest)
+        return check
     }
 
     /// Returns the index to record for a complete copy. The receiver of a snapshot waits for an entry of this database

@@ -83,9 +83,9 @@ extension Member {
             do {
                 try await repair.fetch(from: node)
                 return node
-            } catch is DatabaseRepair.NoUsableCopy {
+            } catch let error as DatabaseRepair.NoUsableCopy {
                 self.repairs.note(node, lacks: true, key)
-                reasons.append("node \(node) has no usable copy")
+                reasons.append("node \(node) has no usable copy (\(error.reason))")
             } catch {
                 self.repairs.note(node, lacks: false, key)
                 if (error as? SnapshotError)?.code == .connection { silent.insert(node) }

@@ -18,7 +18,8 @@ extension Member {
         defer { reservation.withLock { $0 = nil } }
         let accept = { @Sendable (offer: SnapshotOffer, decision: EventLoopPromise<Void>) in
             guard offer.metadata.index >= oldest else {
-                return decision.fail(SnapshotError(.rejected, "the log lacks the entries that follow the copy"))
+                let text = "it ends at entry \(offer.metadata.index), and the log begins after entry \(oldest)"
+                return decision.fail(SnapshotError(.rejected, text))
             }
             do throws(SpaceLedger.Shortage) {
                 let reserved = try space.reserve(Int(clamping: min(offer.size, 1 << 48)))
@@ -52,7 +53,7 @@ extension Member {
                 channel.close(promise: nil)
             }
         } catch let error as SnapshotError {
-            throw error.code == .rejected ? DatabaseRepair.NoUsableCopy() : error
+            throw error.code == .rejected ? DatabaseRepair.NoUsableCopy(reason: error.message) : error
         } catch {
             throw SnapshotError(.connection, "cannot connect: \(error)")
         }

@@ -301,6 +301,34 @@ import Testing
         }
     }
 
+    /// A long read keeps the only good file from advancing, while the damaged files have all writes.
+    @Test(arguments: [
+        "UPDATE t SET v = 'paid' WHERE id = 1501",
+        "DELETE FROM t WHERE id > 900; VACUUM; INSERT INTO t VALUES (1501, 'paid'), (1502, zeroblob(3000000))",
+    ])
+    func copyFromBeforeTheDamagedCheckpointHeals(change: String) async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.makeLeader(1)
+            try await cluster.waitForFiles()
+            let file = URL(filePath: cluster.directory(1) + "/databases/test")
+            let before = try Data(contentsOf: file)
+            try await cluster.client.withConnection { reader in
+                try await reader.execute("BEGIN; SELECT count(*) FROM t")
+                for statement in change.split(separator: ";") { try await cluster.run(String(statement), on: "test") }
+                try await cluster.waitForFiles(of: [2, 3])
+                for id: UInt64 in 2...3 { try cluster.flip("test", on: id) }
+                try await cluster.verify()
+                try await cluster.wait { cluster.logged("Repaired a database").count == 2 }
+                #expect(try Data(contentsOf: file) == before)
+            }
+            try await cluster.waitUntilHealthy()
+            try await cluster.stop(2)
+            let repaired = cluster.directory(2) + "/databases/test"
+            #expect(try PlainSQLite.rows(in: repaired, "SELECT id FROM t WHERE v = 'paid'") == ["1501"])
+            #expect(try PlainSQLite.rows(in: repaired, "PRAGMA integrity_check") == ["ok"])
+        }
+    }
+
     @Test func onlyMembersCanFetchADatabase() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.waitForFiles()
