@@ -33,7 +33,9 @@ extension Member {
             // A node with a full disk removes its old segments.
             let removable = max(0, Int(clamping: report.logSize) - 2 * segmentSize)
             let free = min(Int(clamping: report.diskFree), .max - removable) + removable
-            return report.diskSize > 0 && free < size ? "\(report.address) has only \(free >> 20) MiB" : nil
+            // Its log prepares the next file as soon as it can, before the node has learned that the batch needs space.
+            let spare = free < segmentSize ? free : free - segmentSize
+            return report.diskSize > 0 && spare < size ? "\(report.address) has only \(spare >> 20) MiB to spare" : nil
         }
         guard short.count > max(0, dispensable) else { return nil }
         return "the transaction needs \(size >> 20) MiB of disk space, but " + short.sorted().joined(separator: " and ")

@@ -159,9 +159,10 @@ import Testing
         func shortage(_ size: Int, dispensable: Int) -> String? {
             Member.shortage(of: size << 20, in: reports, dispensable: dispensable, segmentSize: 50 << 20)
         }
-        #expect(shortage(500, dispensable: 1) == nil)
-        #expect(shortage(500, dispensable: 0)?.hasSuffix("but a has only 100 MiB") == true)
-        #expect(shortage(501, dispensable: 1)?.hasSuffix("and b has only 500 MiB") == true)
+        // Each log can take another file of 50 MiB.
+        #expect(shortage(450, dispensable: 1) == nil)
+        #expect(shortage(450, dispensable: 0)?.hasSuffix("but a has only 50 MiB to spare") == true)
+        #expect(shortage(451, dispensable: 1)?.hasSuffix("and b has only 450 MiB to spare") == true)
     }
 
     private final class Recording<Value: Sendable>: Sendable {
