@@ -141,10 +141,11 @@ package final class SpaceLedger: Sendable {
 
     /// Reserves the space by which a database file has to grow, for a batch that is not proposed yet.
     ///
-    /// - Parameter logSize: The size of a large batch, which also needs space in the log, or zero for a small one. The
-    ///   caller asks the other voters about a large batch.
+    /// - Parameter isLarge: Whether the batch also needs a reservation for the log. The caller asks the other voters
+    ///   about such a batch.
     /// - Returns: The space for the log.
-    func reserve(file path: String, size target: Int, logSize: Int) throws(Shortage) -> Reservation? {
+    func reserve(file path: String, size target: Int, batchSize: Int, isLarge: Bool) throws(Shortage) -> Reservation? {
+        let logSize = isLarge ? batchSize : 0
         try self.change { state throws(Shortage) in
             let key = DatabaseKey(path)
             if logSize > 0 { self.measure(&state) } else { self.measureIfDue(&state) }
@@ -156,10 +157,12 @@ package final class SpaceLedger: Sendable {
                 if let shortage = Self.shortage(of: growth + logSize, state) { throw shortage }
                 file.size = Self.size(of: path)
             }
-            if logSize == 0, growth > 0, let others = state.onOthers, growth > others - state.cushion {
-                throw Shortage(needed: growth, available: max(0, others - state.cushion), isOnOthers: true)
+            // The logs of the others grow before these nodes learn that the file has to.
+            let needed = growth > 0 ? growth + batchSize : 0
+            if !isLarge, growth > 0, let others = state.onOthers, needed > others - state.cushion {
+                throw Shortage(needed: needed, available: max(0, others - state.cushion), isOnOthers: true)
             }
-            state.onOthers = state.onOthers.map { max(0, $0 - growth) }
+            state.onOthers = state.onOthers.map { max(0, $0 - needed) }
             state.reserved += logSize
             state.set(key, size: file.size, target: target)
         }

@@ -97,6 +97,17 @@ struct EngineSpaceTests {
         try session.exec("UPDATE t SET a = 2")
     }
 
+    /// A follower's log stores the pages before the follower reserves their space in the file.
+    @Test func otherVotersNeedSpaceForTheEntryToo() throws {
+        let engine = try self.engine(free: 1 << 30)
+        let session = try engine.session()
+        let insert = "CREATE TABLE t AS SELECT zeroblob(100000)"
+        engine.engine.space.update(logClaim: 0, onOthers: engine.engine.space.cushion + 150_000)
+        #expect(failure { try session.exec(insert) }?.code == FailureCode.full)
+        engine.engine.space.update(logClaim: 0, onOthers: engine.engine.space.cushion + 250_000)
+        try session.exec(insert)
+    }
+
     @Test func reservationsLastUntilTheyAreUsedOrReleased() throws {
         let engine = try self.engine(free: 1000)
         let space = engine.engine.space

@@ -31,12 +31,12 @@ extension Database {
         {
             throw .noSpace("too many pages wait for \(self.path), which the node cannot write")
         }
-        let logSize = batch.pageCount > configuration.memoryPages ? batch.pageCount * Int(RP_PAGE_SIZE) : 0
+        let (size, isLarge) = (batch.pageCount * Int(RP_PAGE_SIZE), batch.pageCount > configuration.memoryPages)
         do throws(SpaceLedger.Shortage) {
             try self.claim.withLock { claim throws(SpaceLedger.Shortage) in
-                guard pages != claim.pages || logSize > 0 else { return }
+                guard pages != claim.pages || isLarge else { return }
                 claim.log = try self.parts.space.reserve(
-                    file: self.path, size: pages * Int(RP_PAGE_SIZE), logSize: logSize)
+                    file: self.path, size: pages * Int(RP_PAGE_SIZE), batchSize: size, isLarge: isLarge)
                 claim.pages = pages
             }
         } catch {
@@ -44,7 +44,7 @@ extension Database {
             throw .noSpace(error.text(for: "the transaction"))
         }
         // The others owe their files as much as this node does, and have no spill file yet.
-        if logSize > 0, let shortage = configuration.shortageOnOthers(self.parts.space.promised + logSize) {
+        if isLarge, let shortage = configuration.shortageOnOthers(self.parts.space.promised + size) {
             throw .noSpace(shortage)
         }
     }

@@ -75,6 +75,8 @@ extension SimulatedRun {
         let space = random.pick([8, 16, 24]) << 20
         self.cluster.trace("all disks have \(space) bytes free from now on")
         for number in await self.cluster.wanted { await self.cluster.fillDisk(of: number, leaving: space) }
+        // The leader must first learn that another program has filled the other disks.
+        await pause(.seconds(1))
         let names = (1...random.pick([3, 4, 6])).map { "greedy-\($0).db" }
         let size = space / 100 * random.pick([22, 28, 38]) / 50_000 * 50_000
         let accepted = await withTaskGroup(of: String?.self) { group in
