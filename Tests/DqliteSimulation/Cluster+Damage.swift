@@ -11,18 +11,20 @@ enum FileDamage: CaseIterable { case changed, shortened, deleted, swapped, older
 /// cannot start or Raft allows it.
 extension Cluster {
     /// Returns `true` if the other voters are a majority with intact data, and can reach each other without `host`.
-    /// If the plan damages a majority, one such voter is enough.
+    /// If the plan damages a majority, one such voter is enough, unless it lags, because a damaged node sends no
+    /// snapshot.
     func maySpoil(_ host: Host) -> Bool {
         guard let raft = self.leader?.node?.raft, raft.configurationIndex <= raft.commitIndex,
             raft.configuration[host.id]?.address == host.address
         else { return false }
-        let intact = raft.configuration.servers.count { server in
+        func match(_ id: NodeID) -> LogIndex { raft.peers.first { $0.id == id }?.match ?? raft.lastIndex }
+        let intact = raft.configuration.servers.filter { server in
             let other = self.hosts[Int(server.id.rawValue) - 1]
-            let match = raft.peers.first { $0.id == server.id }?.match ?? raft.lastIndex
             return other !== host && other.isIntact && server.role == .voter && server.directory == other.identity
-                && server.address == other.address && match >= raft.configurationIndex
+                && server.address == other.address && match(server.id) >= raft.configurationIndex
         }
-        return intact > (self.plan.storage.damagesMajority ? 0 : raft.configuration.servers.count / 2)
+        return intact.count > raft.configuration.servers.count / 2
+            || self.plan.storage.damagesMajority && intact.contains { match($0.id) >= raft.commitIndex }
     }
 
     // MARK: Restored disks
@@ -56,9 +58,11 @@ extension Cluster {
     func examineLog(_ log: SteppedLog, of host: Host) throws(LogError) {
         if host.isDamaged {
             if host.promisedLog.isBroken(by: log) { host.lostData() }
-            // The engine would find that its file does not match the digest in the log.
+            // The engine would find that its file does not match the digest in the log. An intact log lacks only records
+            // that were not durable.
             let (checkpoint, promised) = (log.checkpoint(), host.promisedLog.checkpoint)
-            if !self.plan.usesEngine, checkpoint.intent < promised.intent || checkpoint.done < promised.done {
+            let lacksRecord = checkpoint.intent < promised.intent || checkpoint.done < promised.done
+            if !self.plan.usesEngine, self.plan.storage.logDamage > 0, lacksRecord {
                 throw .damaged(file: "the log", offset: 0, reason: "it lacks a checkpoint of the model")
             }
         }
