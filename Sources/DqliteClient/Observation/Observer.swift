@@ -8,6 +8,12 @@ final class Observer<Value> {
     /// An error that is no fault of the closure.
     private struct Interruption: Error {
         var reason: DqliteError
+
+        /// Whether no node has responded in time with current data.
+        var isCutOff: Bool {
+            self.reason.code == .noLeader || self.reason.code == .deadlineExceeded
+                || self.reason.reaction(of: .liveQuery) == .findLeader
+        }
     }
 
     private let observation: DqliteObservation<Value>
@@ -69,17 +75,20 @@ final class Observer<Value> {
 
     private func nextResult(evenIfEqual: Bool) async throws -> (Value, DqliteSnapshot.Summary) {
         var (attempts, failures): (Attempts?, Int) = (nil, 0)
+        var wasCutOff = false
         while true {
             do {
                 try await self.awaitChange()
                 let (value, summary) = try await self.run(after: failures)
-                (attempts, failures) = (nil, 0)
+                (attempts, failures, wasCutOff) = (nil, 0, false)
                 if evenIfEqual || summary.digest != self.digest { return (value, summary) }
             } catch let interruption as Interruption {
                 self.session.take()?.drop()
                 failures += 1
                 if attempts == nil { attempts = try self.client.begin(self.observation.options, onlyReads: true) }
-                try await self.pause(after: interruption.reason, failures: failures, &attempts!)
+                // One error from a node that has just returned does not explain the time before.
+                let isCutOff = exchange(&wasCutOff, with: interruption.isCutOff) || interruption.isCutOff
+                try await self.pause(after: interruption.reason, failures: failures, isCutOff: isCutOff, &attempts!)
             }
         }
     }
@@ -181,7 +190,8 @@ final class Observer<Value> {
     private static func isLeadersTurn(after failures: Int) -> Bool { failures > 0 && failures.isMultiple(of: 2) }
 
     /// Waits before the next attempt, or throws if the time is over.
-    private func pause(after error: DqliteError, failures: Int, _ attempts: inout Attempts) async throws {
+    private func pause(after error: DqliteError, failures: Int, isCutOff: Bool, _ attempts: inout Attempts) async throws
+    {
         if error.code == .clientIsShutDown { throw error }
         try Task.checkCancellation()
         if Self.isLeadersTurn(after: failures), error.code == .connectFailed || error.code == .notLeader,
@@ -190,8 +200,7 @@ final class Observer<Value> {
             self.client.note(error, leader)
         }
         if await attempts.pause() { return }
-        let isLate = error.code == .noLeader || error.code == .deadlineExceeded
-        guard isLate || error.reaction(of: .liveQuery) == .findLeader else { throw error }
+        guard isCutOff else { throw error }
         throw DqliteError(
             .noLeader, message: "the live query is cut off: no node could confirm in time that its data is current",
             underlyingError: error, file: self.observation.file, line: self.observation.line)
