@@ -156,8 +156,10 @@ final class Database: AlarmTarget {
         self.parts = parts
         var progress = checkpoint ?? CheckpointProgress()
         // Use a random version, so that connections do not confuse the schema with that of a deleted database of the
-        // same name.
-        let schemaVersion = parts.configuration.time == nil ? UInt32.random(in: 0...UInt32(Int32.max)) : 0
+        // same name. A simulation must repeat itself, so its time takes the place of chance.
+        let schemaVersion =
+            parts.configuration.time == nil
+            ? UInt32.random(in: 0...UInt32(Int32.max)) : UInt32(truncatingIfNeeded: parts.clock.now.nanoseconds) >> 1
         self.pager = try Pager(
             path: self.path, maximumTransactionPages: parts.configuration.transactionLimit / 4096,
             memoryPages: parts.configuration.memoryPages, schemaVersion: schemaVersion,

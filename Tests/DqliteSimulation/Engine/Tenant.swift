@@ -152,7 +152,7 @@ final class Tenant {
         let call = TenantCall(.query(Self.query)) { [self, unowned database] outcome in
             defer { self.changeLater() }
             guard let rows = self.rows(in: outcome, on: database) else { return }
-            guard self.current.contains(rows) else { return self.reportWrong(rows, on: database) }
+            guard self.current.contains(rows) else { return self.reportWrong(outcome, on: database) }
             self.current = [rows]
             if let file = self.cluster.checks.files?[self.name].bytes, !rows.isEmpty, self.cluster.random.once(in: 4) {
                 self.backups = self.backups.suffix(3) + [(rows, file)]
@@ -175,7 +175,7 @@ final class Tenant {
                 [self, unowned database] outcome in
                 guard let rows = self.rows(in: outcome, on: database) else { return }
                 self.cluster.checks.count("local reads of tenants")
-                if !self.history.contains(rows) { self.reportWrong(rows, on: database) }
+                if !self.history.contains(rows) { self.reportWrong(outcome, on: database) }
             }
             database.begin(call, on: self.name)
             database.node.pump()
@@ -206,7 +206,8 @@ final class Tenant {
         self.cluster.checks.report("node \(database.number) finds \(self.name) malformed: \(error)")
     }
 
-    private func reportWrong(_ rows: Rows, on database: EngineDatabase) {
+    private func reportWrong(_ outcome: TenantCall.Outcome?, on database: EngineDatabase) {
+        let rows = outcome.map { "\($0)" } ?? ""
         self.cluster.checks.report("node \(database.number) returns wrong rows of \(self.name): \(rows)")
     }
 }

@@ -55,7 +55,8 @@ extension SimulatedCluster {
             self.machines[number]!.lacksLogFile = false
             self.machines[number]!.mayReplaceData = self.wasDamagedBeforeVersion4
         }
-        (self.guardedDatabases, self.abandonedDatabases) = ([], [])
+        // A checkpoint may have overwritten a damaged page before anything read it.
+        (self.guardedDatabases, self.abandonedDatabases, self.spoiledFiles) = ([], [], [])
         let voters = status.members.filter { $0.role == .voter }.map { Int($0.id) }.shuffled(using: &random)
         switch random.below(9) {
         case 0..<3: try await self.changeMembers(random.pick(Array(SimulationPlan.guests)), voters: voters)
