@@ -58,8 +58,8 @@ extension Cluster {
     func examineLog(_ log: SteppedLog, of host: Host) throws(LogError) {
         if host.isDamaged {
             if host.promisedLog.isBroken(by: log) { host.lostData() }
-            // The engine would find that its file does not match the digest in the log. An intact log lacks only records
-            // that were not durable.
+            // The engine would find that its file does not match the digest in the log. An intact log lacks only
+            // records that were not durable.
             let (checkpoint, promised) = (log.checkpoint(), host.promisedLog.checkpoint)
             let lacksRecord = checkpoint.intent < promised.intent || checkpoint.done < promised.done
             if !self.plan.usesEngine, self.plan.storage.logDamage > 0, lacksRecord {
