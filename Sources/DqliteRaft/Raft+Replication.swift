@@ -17,11 +17,12 @@ extension Raft {
         if peer.lostInRound != nil { return }
         if peer.state == .replicate {
             while peer.next <= self.log.lastIndex, !peer.inflights.isFull(self.settings) {
-                if self.needsDisk(peer) {
-                    guard self.maySendFromDisk(peer) else { break }
-                    peer.isPaced = self.settings.pacesCatchUp
+                let isFromDisk = self.needsDisk(peer)
+                guard !isFromDisk || self.maySendFromDisk(peer), self.sendEntries(to: &peer, round: round) else {
+                    break
                 }
-                guard self.sendEntries(to: &peer, round: round) else { break }
+                // A peer that has received nothing would be due again at once, and keep the driver busy.
+                if isFromDisk { peer.isPaced = self.settings.pacesCatchUp }
             }
         } else if peer.state == .probe, !peer.probeSent, self.sendEntries(to: &peer, round: round) {
             peer.probeSent = true

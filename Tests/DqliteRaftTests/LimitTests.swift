@@ -83,6 +83,28 @@ import Testing
         #expect(!cluster[1].raft.waitsToCatchUp)
     }
 
+    /// The driver continues at once if a member waits, so it would never sleep.
+    @Test func silentMemberWhoseEntriesAreRemovedDoesNotWaitToCatchUp() throws {
+        let cluster = self.leader {
+            $0.pacesCatchUp = true
+            $0.maximumCacheSize = 0
+            $0.maximumCatchUpSize = 120
+        }
+        cluster.isolate(NodeID(3))
+        for _ in 0..<10 { _ = try cluster[1].raft.propose([UInt8](repeating: 0, count: 40), term: Term(2)) }
+        cluster.process(NodeID(1))
+        cluster.deliver()
+        cluster.blocked = []
+        cluster.run(ticks: 2)
+        try #require(cluster[1].raft.waitsToCatchUp)
+        cluster.isolate(NodeID(3))
+        cluster.run(ticks: 30)
+        cluster[1].storage.compact(through: cluster[1].raft.lastIndex.previous)
+        cluster[1].raft.continueCatchUp()
+        cluster.process(NodeID(1))
+        #expect(!cluster[1].raft.waitsToCatchUp)
+    }
+
     @Test func proposalsShareOneMessage() throws {
         let cluster = self.leader { _ in }
         for _ in 0..<10 { _ = try cluster[1].raft.propose([1], term: Term(2)) }
