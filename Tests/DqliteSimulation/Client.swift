@@ -36,7 +36,9 @@ final class Client {
             reading = self.cluster.random.pick([.lease, .lease, .readIndex, .anywhere])
             // Sometimes, read from a random node, like a client with outdated information about the leader.
             if reading == .anywhere || self.cluster.random.once(in: 3) {
-                target = self.cluster.random.below(self.cluster.hosts.count)
+                let other = self.cluster.random.below(self.cluster.hosts.count)
+                // A single client would spend all its time waiting for that node, and hardly ever write.
+                if self.cluster.hosts[other].lastingFault != .frozen { target = other }
             }
         }
         let id = transaction.id
