@@ -49,9 +49,8 @@ import Testing
         #expect(cluster[3].applied.count == 12)
     }
 
-    /// A member that needs entries from the leader's disk gets one message per call of `continueCatchUp()`. Other
-    /// members do not wait for it.
-    @Test func catchingUpIsPaced() throws {
+    /// Returns a cluster whose node 3 has begun to catch up from the leader's disk.
+    private func leaderWithLaggingMember() throws -> TestCluster {
         let cluster = self.leader {
             $0.pacesCatchUp = true
             $0.maximumCacheSize = 0
@@ -64,6 +63,13 @@ import Testing
         cluster.blocked = []
         // The member rejects a heartbeat, and receives the first entries with a probe.
         cluster.run(ticks: 2)
+        return cluster
+    }
+
+    /// A member that needs entries from the leader's disk gets one message per call of `continueCatchUp()`. Other
+    /// members do not wait for it.
+    @Test func catchingUpIsPaced() throws {
+        let cluster = try self.leaderWithLaggingMember()
         var waits = 0
         while cluster[3].raft.lastIndex < cluster[1].raft.lastIndex {
             let before = cluster[3].raft.lastIndex
@@ -85,17 +91,7 @@ import Testing
 
     /// The driver continues at once if a member waits, so it would never sleep.
     @Test func silentMemberWhoseEntriesAreRemovedDoesNotWaitToCatchUp() throws {
-        let cluster = self.leader {
-            $0.pacesCatchUp = true
-            $0.maximumCacheSize = 0
-            $0.maximumCatchUpSize = 120
-        }
-        cluster.isolate(NodeID(3))
-        for _ in 0..<10 { _ = try cluster[1].raft.propose([UInt8](repeating: 0, count: 40), term: Term(2)) }
-        cluster.process(NodeID(1))
-        cluster.deliver()
-        cluster.blocked = []
-        cluster.run(ticks: 2)
+        let cluster = try self.leaderWithLaggingMember()
         try #require(cluster[1].raft.waitsToCatchUp)
         cluster.isolate(NodeID(3))
         cluster.run(ticks: 30)
