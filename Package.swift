@@ -14,6 +14,7 @@ var settings: [SwiftSetting] = [
 if isStrict { settings.append(.treatAllWarnings(as: .error)) }
 
 let withTLS = TargetDependencyCondition.when(traits: ["TLS"])
+let withS3 = TargetDependencyCondition.when(traits: ["S3"])
 
 let package = Package(
     name: "swift-dqlite",
@@ -33,6 +34,7 @@ let package = Package(
     traits: [
         .default(enabledTraits: ["TLS"]),
         .trait(name: "TLS", description: "Encrypts connections. Without it, programs do not build or link BoringSSL."),
+        .trait(name: "S3", description: "Stores continuous backups in S3. It adds async-http-client and swift-crypto."),
         .trait(
             name: "PlantedDefects",
             description: "Compiles in defects that the project's own tests must detect. Never enable it elsewhere."),
@@ -49,6 +51,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
         .package(url: "https://github.com/jpsim/Yams", "5.0.1"..<"7.0.0"),
+        .package(url: "https://github.com/swift-server/async-http-client", from: "1.30.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
     targets: [
@@ -119,6 +122,8 @@ let package = Package(
             dependencies: [
                 "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
                 "DqliteThreads", "DqliteTransport", "DqliteWire", .product(name: "Logging", package: "swift-log"),
+                .product(name: "AsyncHTTPClient", package: "async-http-client", condition: withS3),
+                .product(name: "Crypto", package: "swift-crypto", condition: withS3),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),

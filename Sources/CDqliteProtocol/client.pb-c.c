@@ -1087,6 +1087,96 @@ void   dqlite__raise_version_request__free_unpacked
   assert(message->base.descriptor == &dqlite__raise_version_request__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__list_sessions_request__init
+                     (Dqlite__ListSessionsRequest         *message)
+{
+  static const Dqlite__ListSessionsRequest init_value = DQLITE__LIST_SESSIONS_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__list_sessions_request__get_packed_size
+                     (const Dqlite__ListSessionsRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__list_sessions_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__list_sessions_request__pack
+                     (const Dqlite__ListSessionsRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__list_sessions_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__list_sessions_request__pack_to_buffer
+                     (const Dqlite__ListSessionsRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__list_sessions_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ListSessionsRequest *
+       dqlite__list_sessions_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ListSessionsRequest *)
+     protobuf_c_message_unpack (&dqlite__list_sessions_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__list_sessions_request__free_unpacked
+                     (Dqlite__ListSessionsRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__list_sessions_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__end_session_request__init
+                     (Dqlite__EndSessionRequest         *message)
+{
+  static const Dqlite__EndSessionRequest init_value = DQLITE__END_SESSION_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__end_session_request__get_packed_size
+                     (const Dqlite__EndSessionRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__end_session_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__end_session_request__pack
+                     (const Dqlite__EndSessionRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__end_session_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__end_session_request__pack_to_buffer
+                     (const Dqlite__EndSessionRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__end_session_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__EndSessionRequest *
+       dqlite__end_session_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__EndSessionRequest *)
+     protobuf_c_message_unpack (&dqlite__end_session_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__end_session_request__free_unpacked
+                     (Dqlite__EndSessionRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__end_session_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__upload_request__init
                      (Dqlite__UploadRequest         *message)
 {
@@ -1897,6 +1987,96 @@ void   dqlite__raise_version_response__free_unpacked
   assert(message->base.descriptor == &dqlite__raise_version_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__list_sessions_response__init
+                     (Dqlite__ListSessionsResponse         *message)
+{
+  static const Dqlite__ListSessionsResponse init_value = DQLITE__LIST_SESSIONS_RESPONSE__INIT;
+  *message = init_value;
+}
+size_t dqlite__list_sessions_response__get_packed_size
+                     (const Dqlite__ListSessionsResponse *message)
+{
+  assert(message->base.descriptor == &dqlite__list_sessions_response__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__list_sessions_response__pack
+                     (const Dqlite__ListSessionsResponse *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__list_sessions_response__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__list_sessions_response__pack_to_buffer
+                     (const Dqlite__ListSessionsResponse *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__list_sessions_response__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ListSessionsResponse *
+       dqlite__list_sessions_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ListSessionsResponse *)
+     protobuf_c_message_unpack (&dqlite__list_sessions_response__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__list_sessions_response__free_unpacked
+                     (Dqlite__ListSessionsResponse *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__list_sessions_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__session_report__init
+                     (Dqlite__SessionReport         *message)
+{
+  static const Dqlite__SessionReport init_value = DQLITE__SESSION_REPORT__INIT;
+  *message = init_value;
+}
+size_t dqlite__session_report__get_packed_size
+                     (const Dqlite__SessionReport *message)
+{
+  assert(message->base.descriptor == &dqlite__session_report__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__session_report__pack
+                     (const Dqlite__SessionReport *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__session_report__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__session_report__pack_to_buffer
+                     (const Dqlite__SessionReport *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__session_report__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__SessionReport *
+       dqlite__session_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__SessionReport *)
+     protobuf_c_message_unpack (&dqlite__session_report__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__session_report__free_unpacked
+                     (Dqlite__SessionReport *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__session_report__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__node_report__init
                      (Dqlite__NodeReport         *message)
 {
@@ -1940,6 +2120,51 @@ void   dqlite__node_report__free_unpacked
   if(!message)
     return;
   assert(message->base.descriptor == &dqlite__node_report__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__continuous_backup_report__init
+                     (Dqlite__ContinuousBackupReport         *message)
+{
+  static const Dqlite__ContinuousBackupReport init_value = DQLITE__CONTINUOUS_BACKUP_REPORT__INIT;
+  *message = init_value;
+}
+size_t dqlite__continuous_backup_report__get_packed_size
+                     (const Dqlite__ContinuousBackupReport *message)
+{
+  assert(message->base.descriptor == &dqlite__continuous_backup_report__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__continuous_backup_report__pack
+                     (const Dqlite__ContinuousBackupReport *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__continuous_backup_report__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__continuous_backup_report__pack_to_buffer
+                     (const Dqlite__ContinuousBackupReport *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__continuous_backup_report__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ContinuousBackupReport *
+       dqlite__continuous_backup_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ContinuousBackupReport *)
+     protobuf_c_message_unpack (&dqlite__continuous_backup_report__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__continuous_backup_report__free_unpacked
+                     (Dqlite__ContinuousBackupReport *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__continuous_backup_report__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
 void   dqlite__member_report__init
@@ -3685,6 +3910,62 @@ const ProtobufCMessageDescriptor dqlite__raise_version_request__descriptor =
   (ProtobufCMessageInit) dqlite__raise_version_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
+#define dqlite__list_sessions_request__field_descriptors NULL
+#define dqlite__list_sessions_request__field_indices_by_name NULL
+#define dqlite__list_sessions_request__number_ranges NULL
+const ProtobufCMessageDescriptor dqlite__list_sessions_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ListSessionsRequest",
+  "ListSessionsRequest",
+  "Dqlite__ListSessionsRequest",
+  "dqlite",
+  sizeof(Dqlite__ListSessionsRequest),
+  0,
+  dqlite__list_sessions_request__field_descriptors,
+  dqlite__list_sessions_request__field_indices_by_name,
+  0,  dqlite__list_sessions_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__list_sessions_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__end_session_request__field_descriptors[1] =
+{
+  {
+    "number",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__EndSessionRequest, number),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__end_session_request__field_indices_by_name[] = {
+  0,   /* field[0] = number */
+};
+static const ProtobufCIntRange dqlite__end_session_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__end_session_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.EndSessionRequest",
+  "EndSessionRequest",
+  "Dqlite__EndSessionRequest",
+  "dqlite",
+  sizeof(Dqlite__EndSessionRequest),
+  1,
+  dqlite__end_session_request__field_descriptors,
+  dqlite__end_session_request__field_indices_by_name,
+  1,  dqlite__end_session_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__end_session_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
 static const ProtobufCFieldDescriptor dqlite__upload_request__field_descriptors[1] =
 {
   {
@@ -4661,7 +4942,239 @@ const ProtobufCMessageDescriptor dqlite__raise_version_response__descriptor =
   (ProtobufCMessageInit) dqlite__raise_version_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[23] =
+static const ProtobufCFieldDescriptor dqlite__list_sessions_response__field_descriptors[2] =
+{
+  {
+    "sessions",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__ListSessionsResponse, n_sessions),
+    offsetof(Dqlite__ListSessionsResponse, sessions),
+    &dqlite__session_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "omitted",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ListSessionsResponse, omitted),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__list_sessions_response__field_indices_by_name[] = {
+  1,   /* field[1] = omitted */
+  0,   /* field[0] = sessions */
+};
+static const ProtobufCIntRange dqlite__list_sessions_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__list_sessions_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ListSessionsResponse",
+  "ListSessionsResponse",
+  "Dqlite__ListSessionsResponse",
+  "dqlite",
+  sizeof(Dqlite__ListSessionsResponse),
+  2,
+  dqlite__list_sessions_response__field_descriptors,
+  dqlite__list_sessions_response__field_indices_by_name,
+  1,  dqlite__list_sessions_response__number_ranges,
+  (ProtobufCMessageInit) dqlite__list_sessions_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__session_report__field_descriptors[12] =
+{
+  {
+    "number",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, number),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "client_name",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, client_name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "client_address",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, client_address),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "database",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, database),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "age_ms",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, age_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "statement",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, statement),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "running",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, running),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "state_age_ms",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, state_age_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "in_transaction",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, in_transaction),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "holds_write_lock",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, holds_write_lock),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "awaits_write_lock",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, awaits_write_lock),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "lock_age_ms",
+    12,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, lock_age_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__session_report__field_indices_by_name[] = {
+  4,   /* field[4] = age_ms */
+  10,   /* field[10] = awaits_write_lock */
+  2,   /* field[2] = client_address */
+  1,   /* field[1] = client_name */
+  3,   /* field[3] = database */
+  9,   /* field[9] = holds_write_lock */
+  8,   /* field[8] = in_transaction */
+  11,   /* field[11] = lock_age_ms */
+  0,   /* field[0] = number */
+  6,   /* field[6] = running */
+  7,   /* field[7] = state_age_ms */
+  5,   /* field[5] = statement */
+};
+static const ProtobufCIntRange dqlite__session_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 12 }
+};
+const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.SessionReport",
+  "SessionReport",
+  "Dqlite__SessionReport",
+  "dqlite",
+  sizeof(Dqlite__SessionReport),
+  12,
+  dqlite__session_report__field_descriptors,
+  dqlite__session_report__field_indices_by_name,
+  1,  dqlite__session_report__number_ranges,
+  (ProtobufCMessageInit) dqlite__session_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[25] =
 {
   {
     "server_id",
@@ -4939,6 +5452,30 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[23]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "removed",
+    24,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, removed),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "continuous_backup",
+    25,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__NodeReport, optional_continuous_backup_case),
+    offsetof(Dqlite__NodeReport, continuous_backup),
+    &dqlite__continuous_backup_report__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
   1,   /* field[1] = address */
@@ -4949,6 +5486,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   2,   /* field[2] = cluster_number */
   3,   /* field[3] = cluster_version */
   8,   /* field[8] = commit_index */
+  24,   /* field[24] = continuous_backup */
   15,   /* field[15] = databases */
   12,   /* field[12] = disk_free */
   13,   /* field[13] = disk_size */
@@ -4958,6 +5496,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   10,   /* field[10] = members */
   11,   /* field[11] = problem */
   4,   /* field[4] = program_version */
+  23,   /* field[23] = removed */
   22,   /* field[22] = security_warning */
   0,   /* field[0] = server_id */
   7,   /* field[7] = serving */
@@ -4968,7 +5507,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__node_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 23 }
+  { 0, 25 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -4978,11 +5517,101 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  23,
+  25,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
   1,  dqlite__node_report__number_ranges,
   (ProtobufCMessageInit) dqlite__node_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__continuous_backup_report__field_descriptors[5] =
+{
+  {
+    "location",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ContinuousBackupReport, location),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "lag_ms",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ContinuousBackupReport, lag_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "behind",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ContinuousBackupReport, behind),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "stored_ms",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ContinuousBackupReport, stored_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "error",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ContinuousBackupReport, error),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__continuous_backup_report__field_indices_by_name[] = {
+  2,   /* field[2] = behind */
+  4,   /* field[4] = error */
+  1,   /* field[1] = lag_ms */
+  0,   /* field[0] = location */
+  3,   /* field[3] = stored_ms */
+};
+static const ProtobufCIntRange dqlite__continuous_backup_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor dqlite__continuous_backup_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ContinuousBackupReport",
+  "ContinuousBackupReport",
+  "Dqlite__ContinuousBackupReport",
+  "dqlite",
+  sizeof(Dqlite__ContinuousBackupReport),
+  5,
+  dqlite__continuous_backup_report__field_descriptors,
+  dqlite__continuous_backup_report__field_indices_by_name,
+  1,  dqlite__continuous_backup_report__number_ranges,
+  (ProtobufCMessageInit) dqlite__continuous_backup_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__member_report__field_descriptors[11] =
@@ -5153,7 +5782,7 @@ const ProtobufCMessageDescriptor dqlite__member_report__descriptor =
   (ProtobufCMessageInit) dqlite__member_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__database_report__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__database_report__field_descriptors[4] =
 {
   {
     "name",
@@ -5179,15 +5808,41 @@ static const ProtobufCFieldDescriptor dqlite__database_report__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "size",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseReport, size),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "free_size",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DatabaseReport, free_size),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__database_report__field_indices_by_name[] = {
   1,   /* field[1] = file_size */
+  3,   /* field[3] = free_size */
   0,   /* field[0] = name */
+  2,   /* field[2] = size */
 };
 static const ProtobufCIntRange dqlite__database_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor dqlite__database_report__descriptor =
 {
@@ -5197,7 +5852,7 @@ const ProtobufCMessageDescriptor dqlite__database_report__descriptor =
   "Dqlite__DatabaseReport",
   "dqlite",
   sizeof(Dqlite__DatabaseReport),
-  2,
+  4,
   dqlite__database_report__field_descriptors,
   dqlite__database_report__field_indices_by_name,
   1,  dqlite__database_report__number_ranges,

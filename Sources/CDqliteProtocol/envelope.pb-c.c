@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[53] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[55] =
 {
   {
     "request_id",
@@ -979,6 +979,30 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[53] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "list_sessions",
+    310,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, list_sessions),
+    &dqlite__list_sessions_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "end_session",
+    311,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, end_session),
+    &dqlite__end_session_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "sends_heartbeats",
     1000,
     PROTOBUF_C_LABEL_NONE,
@@ -1052,12 +1076,12 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[53] =
   },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
-  52,   /* field[52] = accepts_early_response */
+  54,   /* field[54] = accepts_early_response */
   28,   /* field[28] = add */
   29,   /* field[29] = assign */
   46,   /* field[46] = atomic_batch */
   45,   /* field[45] = await_change */
-  51,   /* field[51] = awaits_change */
+  53,   /* field[53] = awaits_change */
   12,   /* field[12] = batch */
   9,   /* field[9] = cancel */
   17,   /* field[17] = client */
@@ -1068,6 +1092,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   37,   /* field[37] = delete_database */
   34,   /* field[34] = describe */
   31,   /* field[31] = dump */
+  48,   /* field[48] = end_session */
   36,   /* field[36] = exactly_once_acknowledged */
   8,   /* field[8] = exactly_once_sequence */
   7,   /* field[7] = exactly_once_session */
@@ -1076,11 +1101,12 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   23,   /* field[23] = finalize */
   10,   /* field[10] = grant */
   18,   /* field[18] = heartbeat */
-  50,   /* field[50] = holds_snapshot */
+  52,   /* field[52] = holds_snapshot */
   13,   /* field[13] = in_transaction */
   26,   /* field[26] = interrupt */
   16,   /* field[16] = leader */
   40,   /* field[40] = list_databases */
+  47,   /* field[47] = list_sessions */
   5,   /* field[5] = maximum_staleness_ms */
   6,   /* field[6] = minimum_commit_index */
   19,   /* field[19] = open */
@@ -1094,15 +1120,15 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   43,   /* field[43] = resolve */
   15,   /* field[15] = resolve_after */
   44,   /* field[44] = resolve_rows */
-  47,   /* field[47] = sends_heartbeats */
+  49,   /* field[49] = sends_heartbeats */
   1,   /* field[1] = session_id */
   38,   /* field[38] = status */
   2,   /* field[2] = timeout_ms */
   33,   /* field[33] = transfer */
   42,   /* field[42] = upload */
   39,   /* field[39] = verify */
-  49,   /* field[49] = wants_commit_index */
-  48,   /* field[48] = wants_declared_types */
+  51,   /* field[51] = wants_commit_index */
+  50,   /* field[50] = wants_declared_types */
   35,   /* field[35] = weight */
   3,   /* field[3] = window */
 };
@@ -1112,8 +1138,8 @@ static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
   { 18, 14 },
   { 276, 36 },
   { 300, 37 },
-  { 1000, 47 },
-  { 0, 53 }
+  { 1000, 49 },
+  { 0, 55 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1123,7 +1149,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  53,
+  55,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   5,  dqlite__request__number_ranges,
@@ -1288,7 +1314,7 @@ const ProtobufCMessageDescriptor dqlite__batch_request__descriptor =
   (ProtobufCMessageInit) dqlite__batch_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[21] =
+static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[22] =
 {
   {
     "request_id",
@@ -1542,6 +1568,18 @@ static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[21] =
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "list_sessions",
+    304,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Response, body_case),
+    offsetof(Dqlite__Response, list_sessions),
+    &dqlite__list_sessions_response__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__response__field_indices_by_name[] = {
   3,   /* field[3] = applied_index */
@@ -1553,6 +1591,7 @@ static const unsigned dqlite__response__field_indices_by_name[] = {
   6,   /* field[6] = failure */
   15,   /* field[15] = files */
   19,   /* field[19] = list_databases */
+  21,   /* field[21] = list_sessions */
   16,   /* field[16] = metadata */
   2,   /* field[2] = more */
   20,   /* field[20] = raise_version */
@@ -1572,7 +1611,7 @@ static const ProtobufCIntRange dqlite__response__number_ranges[4 + 1] =
   { 10, 4 },
   { 20, 6 },
   { 300, 17 },
-  { 0, 21 }
+  { 0, 22 }
 };
 const ProtobufCMessageDescriptor dqlite__response__descriptor =
 {
@@ -1582,7 +1621,7 @@ const ProtobufCMessageDescriptor dqlite__response__descriptor =
   "Dqlite__Response",
   "dqlite",
   sizeof(Dqlite__Response),
-  21,
+  22,
   dqlite__response__field_descriptors,
   dqlite__response__field_indices_by_name,
   4,  dqlite__response__number_ranges,

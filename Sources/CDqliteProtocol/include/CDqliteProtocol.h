@@ -4,6 +4,7 @@
 #ifndef CDQLITE_PROTOCOL_H
 #define CDQLITE_PROTOCOL_H
 
+#include "dqlite/backup.pb-c.h"
 #include "dqlite/client.pb-c.h"
 #include "dqlite/command.pb-c.h"
 #include "dqlite/envelope.pb-c.h"

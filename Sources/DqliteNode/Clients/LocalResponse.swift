@@ -47,6 +47,7 @@ extension NodeState {
         case .verify(let verify): return self.verify(verify)
         case .listDatabases: return self.listDatabases()
         case .raiseVersion: return self.raiseVersion()
+        case .listSessions, .endSession: return .now(EngineError.unsupported("unknown request").response)
         case .upload(let upload): return self.upload(upload.piece)
         case .describe(let describe):
             guard describe.format == 0 else {

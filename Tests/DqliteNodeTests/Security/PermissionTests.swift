@@ -66,6 +66,8 @@
             case .listDatabases: [(ListDatabasesRequest(), .neighbor)]
             case .verify: [(VerifyRequest(), .administrator)]
             case .raiseVersion: [(RaiseVersionRequest(), .administrator)]
+            case .listSessions: [(ListSessionsRequest(), .administrator)]
+            case .endSession: [(EndSessionRequest(), .administrator)]
             case .upload: [(UploadRequest(piece: piece), .writer)]
             case .resolve: [(ResolveRequest(session: 1, sequence: 1), .writer)]
             case .resolveRows: [(ResolveRowsRequest(write: ResolveRequest(session: 1, sequence: 1)), .writer)]

@@ -118,4 +118,12 @@ public let allMessages: [any WireMessage.Type] = [
     FetchDatabase.self,
     AtomicBatchRequest.self,
     BatchStatement.self,
+    BackupObject.self,
+    BackupLink.self,
+    BackupEntry.self,
+    ListSessionsRequest.self,
+    EndSessionRequest.self,
+    ListSessionsResponse.self,
+    SessionReport.self,
+    ContinuousBackupReport.self,
 ]

@@ -346,4 +346,28 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("BatchStatement", Dqlite_BatchStatement.self) {
         UnsafeMutableRawPointer(dqlite__batch_statement__unpack(nil, $0, $1))
     },
+    OracleMessage("BackupObject", Dqlite_BackupObject.self) {
+        UnsafeMutableRawPointer(dqlite__backup_object__unpack(nil, $0, $1))
+    },
+    OracleMessage("BackupLink", Dqlite_BackupLink.self) {
+        UnsafeMutableRawPointer(dqlite__backup_link__unpack(nil, $0, $1))
+    },
+    OracleMessage("BackupEntry", Dqlite_BackupEntry.self) {
+        UnsafeMutableRawPointer(dqlite__backup_entry__unpack(nil, $0, $1))
+    },
+    OracleMessage("ListSessionsRequest", Dqlite_ListSessionsRequest.self) {
+        UnsafeMutableRawPointer(dqlite__list_sessions_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("EndSessionRequest", Dqlite_EndSessionRequest.self) {
+        UnsafeMutableRawPointer(dqlite__end_session_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("ListSessionsResponse", Dqlite_ListSessionsResponse.self) {
+        UnsafeMutableRawPointer(dqlite__list_sessions_response__unpack(nil, $0, $1))
+    },
+    OracleMessage("SessionReport", Dqlite_SessionReport.self) {
+        UnsafeMutableRawPointer(dqlite__session_report__unpack(nil, $0, $1))
+    },
+    OracleMessage("ContinuousBackupReport", Dqlite_ContinuousBackupReport.self) {
+        UnsafeMutableRawPointer(dqlite__continuous_backup_report__unpack(nil, $0, $1))
+    },
 ]

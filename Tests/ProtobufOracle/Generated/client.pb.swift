@@ -504,6 +504,28 @@ public nonisolated struct Dqlite_RaiseVersionRequest: Sendable {
   public init() {}
 }
 
+public nonisolated struct Dqlite_ListSessionsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_EndSessionRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var number: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Dqlite_UploadRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -802,6 +824,54 @@ public nonisolated struct Dqlite_RaiseVersionResponse: Sendable {
   public init() {}
 }
 
+public nonisolated struct Dqlite_ListSessionsResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var sessions: [Dqlite_SessionReport] = []
+
+  public var omitted: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_SessionReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var number: UInt64 = 0
+
+  public var clientName: String = String()
+
+  public var clientAddress: String = String()
+
+  public var database: String = String()
+
+  public var ageMs: UInt64 = 0
+
+  public var statement: String = String()
+
+  public var running: Bool = false
+
+  public var stateAgeMs: UInt64 = 0
+
+  public var inTransaction: Bool = false
+
+  public var holdsWriteLock: Bool = false
+
+  public var awaitsWriteLock: Bool = false
+
+  public var lockAgeMs: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -922,11 +992,45 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
     set {_uniqueStorage()._securityWarning = newValue}
   }
 
+  public var removed: Bool {
+    get {_storage._removed}
+    set {_uniqueStorage()._removed = newValue}
+  }
+
+  public var continuousBackup: Dqlite_ContinuousBackupReport {
+    get {_storage._continuousBackup ?? Dqlite_ContinuousBackupReport()}
+    set {_uniqueStorage()._continuousBackup = newValue}
+  }
+  /// Returns true if `continuousBackup` has been explicitly set.
+  public var hasContinuousBackup: Bool {_storage._continuousBackup != nil}
+  /// Clears the value of `continuousBackup`. Subsequent reads from it will return its default value.
+  public mutating func clearContinuousBackup() {_uniqueStorage()._continuousBackup = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+public nonisolated struct Dqlite_ContinuousBackupReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var location: String = String()
+
+  public var lagMs: UInt64 = 0
+
+  public var behind: Bool = false
+
+  public var storedMs: UInt64 = 0
+
+  public var error: String = String()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 public nonisolated struct Dqlite_MemberReport: Sendable {
@@ -969,6 +1073,10 @@ public nonisolated struct Dqlite_DatabaseReport: Sendable {
   public var name: String = String()
 
   public var fileSize: UInt64 = 0
+
+  public var size: UInt64 = 0
+
+  public var freeSize: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1977,6 +2085,55 @@ nonisolated extension Dqlite_RaiseVersionRequest: SwiftProtobuf.Message, SwiftPr
   }
 }
 
+nonisolated extension Dqlite_ListSessionsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ListSessionsRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_ListSessionsRequest, rhs: Dqlite_ListSessionsRequest) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_EndSessionRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".EndSessionRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.number) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.number != 0 {
+      try visitor.visitSingularUInt64Field(value: self.number, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_EndSessionRequest, rhs: Dqlite_EndSessionRequest) -> Bool {
+    if lhs.number != rhs.number {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension Dqlite_UploadRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".UploadRequest"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}piece\0")
@@ -2642,9 +2799,129 @@ nonisolated extension Dqlite_RaiseVersionResponse: SwiftProtobuf.Message, SwiftP
   }
 }
 
+nonisolated extension Dqlite_ListSessionsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ListSessionsResponse"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}sessions\0\u{1}omitted\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.sessions) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.omitted) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.sessions.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.sessions, fieldNumber: 1)
+    }
+    if self.omitted != 0 {
+      try visitor.visitSingularUInt64Field(value: self.omitted, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_ListSessionsResponse, rhs: Dqlite_ListSessionsResponse) -> Bool {
+    if lhs.sessions != rhs.sessions {return false}
+    if lhs.omitted != rhs.omitted {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".SessionReport"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}client_name\0\u{3}client_address\0\u{1}database\0\u{3}age_ms\0\u{1}statement\0\u{1}running\0\u{3}state_age_ms\0\u{3}in_transaction\0\u{3}holds_write_lock\0\u{3}awaits_write_lock\0\u{3}lock_age_ms\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.number) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.clientName) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.clientAddress) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.database) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.ageMs) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.statement) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.running) }()
+      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.stateAgeMs) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.inTransaction) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.holdsWriteLock) }()
+      case 11: try { try decoder.decodeSingularBoolField(value: &self.awaitsWriteLock) }()
+      case 12: try { try decoder.decodeSingularUInt64Field(value: &self.lockAgeMs) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.number != 0 {
+      try visitor.visitSingularUInt64Field(value: self.number, fieldNumber: 1)
+    }
+    if !self.clientName.isEmpty {
+      try visitor.visitSingularStringField(value: self.clientName, fieldNumber: 2)
+    }
+    if !self.clientAddress.isEmpty {
+      try visitor.visitSingularStringField(value: self.clientAddress, fieldNumber: 3)
+    }
+    if !self.database.isEmpty {
+      try visitor.visitSingularStringField(value: self.database, fieldNumber: 4)
+    }
+    if self.ageMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.ageMs, fieldNumber: 5)
+    }
+    if !self.statement.isEmpty {
+      try visitor.visitSingularStringField(value: self.statement, fieldNumber: 6)
+    }
+    if self.running != false {
+      try visitor.visitSingularBoolField(value: self.running, fieldNumber: 7)
+    }
+    if self.stateAgeMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.stateAgeMs, fieldNumber: 8)
+    }
+    if self.inTransaction != false {
+      try visitor.visitSingularBoolField(value: self.inTransaction, fieldNumber: 9)
+    }
+    if self.holdsWriteLock != false {
+      try visitor.visitSingularBoolField(value: self.holdsWriteLock, fieldNumber: 10)
+    }
+    if self.awaitsWriteLock != false {
+      try visitor.visitSingularBoolField(value: self.awaitsWriteLock, fieldNumber: 11)
+    }
+    if self.lockAgeMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.lockAgeMs, fieldNumber: 12)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_SessionReport, rhs: Dqlite_SessionReport) -> Bool {
+    if lhs.number != rhs.number {return false}
+    if lhs.clientName != rhs.clientName {return false}
+    if lhs.clientAddress != rhs.clientAddress {return false}
+    if lhs.database != rhs.database {return false}
+    if lhs.ageMs != rhs.ageMs {return false}
+    if lhs.statement != rhs.statement {return false}
+    if lhs.running != rhs.running {return false}
+    if lhs.stateAgeMs != rhs.stateAgeMs {return false}
+    if lhs.inTransaction != rhs.inTransaction {return false}
+    if lhs.holdsWriteLock != rhs.holdsWriteLock {return false}
+    if lhs.awaitsWriteLock != rhs.awaitsWriteLock {return false}
+    if lhs.lockAgeMs != rhs.lockAgeMs {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -2670,6 +2947,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _tlsMode: String = String()
     var _certificateExpiry: UInt64 = 0
     var _securityWarning: String = String()
+    var _removed: Bool = false
+    var _continuousBackup: Dqlite_ContinuousBackupReport? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -2703,6 +2982,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _tlsMode = source._tlsMode
       _certificateExpiry = source._certificateExpiry
       _securityWarning = source._securityWarning
+      _removed = source._removed
+      _continuousBackup = source._continuousBackup
     }
   }
 
@@ -2744,6 +3025,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 21: try { try decoder.decodeSingularStringField(value: &_storage._tlsMode) }()
         case 22: try { try decoder.decodeSingularUInt64Field(value: &_storage._certificateExpiry) }()
         case 23: try { try decoder.decodeSingularStringField(value: &_storage._securityWarning) }()
+        case 24: try { try decoder.decodeSingularBoolField(value: &_storage._removed) }()
+        case 25: try { try decoder.decodeSingularMessageField(value: &_storage._continuousBackup) }()
         default: break
         }
       }
@@ -2752,6 +3035,10 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
     try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
       if _storage._serverID != 0 {
         try visitor.visitSingularUInt64Field(value: _storage._serverID, fieldNumber: 1)
       }
@@ -2821,6 +3108,12 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       if !_storage._securityWarning.isEmpty {
         try visitor.visitSingularStringField(value: _storage._securityWarning, fieldNumber: 23)
       }
+      if _storage._removed != false {
+        try visitor.visitSingularBoolField(value: _storage._removed, fieldNumber: 24)
+      }
+      try { if let v = _storage._continuousBackup {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 25)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -2853,10 +3146,62 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._tlsMode != rhs_storage._tlsMode {return false}
         if _storage._certificateExpiry != rhs_storage._certificateExpiry {return false}
         if _storage._securityWarning != rhs_storage._securityWarning {return false}
+        if _storage._removed != rhs_storage._removed {return false}
+        if _storage._continuousBackup != rhs_storage._continuousBackup {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_ContinuousBackupReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ContinuousBackupReport"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}location\0\u{3}lag_ms\0\u{1}behind\0\u{3}stored_ms\0\u{1}error\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.location) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.lagMs) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.behind) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.storedMs) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.error) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.location.isEmpty {
+      try visitor.visitSingularStringField(value: self.location, fieldNumber: 1)
+    }
+    if self.lagMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.lagMs, fieldNumber: 2)
+    }
+    if self.behind != false {
+      try visitor.visitSingularBoolField(value: self.behind, fieldNumber: 3)
+    }
+    if self.storedMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.storedMs, fieldNumber: 4)
+    }
+    if !self.error.isEmpty {
+      try visitor.visitSingularStringField(value: self.error, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_ContinuousBackupReport, rhs: Dqlite_ContinuousBackupReport) -> Bool {
+    if lhs.location != rhs.location {return false}
+    if lhs.lagMs != rhs.lagMs {return false}
+    if lhs.behind != rhs.behind {return false}
+    if lhs.storedMs != rhs.storedMs {return false}
+    if lhs.error != rhs.error {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2944,7 +3289,7 @@ nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Dqlite_DatabaseReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".DatabaseReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}file_size\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}file_size\0\u{1}size\0\u{3}free_size\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2954,6 +3299,8 @@ nonisolated extension Dqlite_DatabaseReport: SwiftProtobuf.Message, SwiftProtobu
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.fileSize) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.size) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.freeSize) }()
       default: break
       }
     }
@@ -2966,12 +3313,20 @@ nonisolated extension Dqlite_DatabaseReport: SwiftProtobuf.Message, SwiftProtobu
     if self.fileSize != 0 {
       try visitor.visitSingularUInt64Field(value: self.fileSize, fieldNumber: 2)
     }
+    if self.size != 0 {
+      try visitor.visitSingularUInt64Field(value: self.size, fieldNumber: 3)
+    }
+    if self.freeSize != 0 {
+      try visitor.visitSingularUInt64Field(value: self.freeSize, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_DatabaseReport, rhs: Dqlite_DatabaseReport) -> Bool {
     if lhs.name != rhs.name {return false}
     if lhs.fileSize != rhs.fileSize {return false}
+    if lhs.size != rhs.size {return false}
+    if lhs.freeSize != rhs.freeSize {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

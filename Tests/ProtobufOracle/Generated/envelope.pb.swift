@@ -439,6 +439,22 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._body = .atomicBatch(newValue)}
   }
 
+  public var listSessions: Dqlite_ListSessionsRequest {
+    get {
+      if case .listSessions(let v)? = _storage._body {return v}
+      return Dqlite_ListSessionsRequest()
+    }
+    set {_uniqueStorage()._body = .listSessions(newValue)}
+  }
+
+  public var endSession: Dqlite_EndSessionRequest {
+    get {
+      if case .endSession(let v)? = _storage._body {return v}
+      return Dqlite_EndSessionRequest()
+    }
+    set {_uniqueStorage()._body = .endSession(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -476,6 +492,8 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     case resolveRows(Dqlite_ResolveRowsRequest)
     case awaitChange(Dqlite_AwaitChangeRequest)
     case atomicBatch(Dqlite_AtomicBatchRequest)
+    case listSessions(Dqlite_ListSessionsRequest)
+    case endSession(Dqlite_EndSessionRequest)
 
   }
 
@@ -685,6 +703,14 @@ public nonisolated struct Dqlite_Response: Sendable {
     set {body = .raiseVersion(newValue)}
   }
 
+  public var listSessions: Dqlite_ListSessionsResponse {
+    get {
+      if case .listSessions(let v)? = body {return v}
+      return Dqlite_ListSessionsResponse()
+    }
+    set {body = .listSessions(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -705,6 +731,7 @@ public nonisolated struct Dqlite_Response: Sendable {
     case verify(Dqlite_VerifyResponse)
     case listDatabases(Dqlite_ListDatabasesResponse)
     case raiseVersion(Dqlite_RaiseVersionResponse)
+    case listSessions(Dqlite_ListSessionsResponse)
 
   }
 
@@ -788,7 +815,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{4}s\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{4}q\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{c}U\u{4}\u{17}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -1314,6 +1341,32 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._body = .atomicBatch(v)
           }
         }()
+        case 310: try {
+          var v: Dqlite_ListSessionsRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .listSessions(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .listSessions(v)
+          }
+        }()
+        case 311: try {
+          var v: Dqlite_EndSessionRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .endSession(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .endSession(v)
+          }
+        }()
         case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
         case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
         case 1002: try { try decoder.decodeSingularBoolField(value: &_storage._wantsCommitIndex) }()
@@ -1514,6 +1567,14 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         guard case .atomicBatch(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 309)
       }()
+      case .listSessions?: try {
+        guard case .listSessions(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 310)
+      }()
+      case .endSession?: try {
+        guard case .endSession(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 311)
+      }()
       default: break
       }
       if _storage._sendsHeartbeats != false {
@@ -1693,7 +1754,7 @@ nonisolated extension Dqlite_BatchRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Response"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{2}N\u{4}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{c}T\u{4}\u{18}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{2}N\u{4}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{3}list_sessions\0\u{c}T\u{4}\u{18}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1926,6 +1987,19 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
           self.body = .raiseVersion(v)
         }
       }()
+      case 304: try {
+        var v: Dqlite_ListSessionsResponse?
+        var hadOneofValue = false
+        if let current = self.body {
+          hadOneofValue = true
+          if case .listSessions(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.body = .listSessions(v)
+        }
+      }()
       default: break
       }
     }
@@ -2016,6 +2090,10 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
     case .raiseVersion?: try {
       guard case .raiseVersion(let v)? = self.body else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 303)
+    }()
+    case .listSessions?: try {
+      guard case .listSessions(let v)? = self.body else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 304)
     }()
     case nil: break
     }

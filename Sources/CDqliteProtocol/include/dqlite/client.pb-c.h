@@ -40,6 +40,8 @@ typedef struct Dqlite__StatusRequest Dqlite__StatusRequest;
 typedef struct Dqlite__VerifyRequest Dqlite__VerifyRequest;
 typedef struct Dqlite__ListDatabasesRequest Dqlite__ListDatabasesRequest;
 typedef struct Dqlite__RaiseVersionRequest Dqlite__RaiseVersionRequest;
+typedef struct Dqlite__ListSessionsRequest Dqlite__ListSessionsRequest;
+typedef struct Dqlite__EndSessionRequest Dqlite__EndSessionRequest;
 typedef struct Dqlite__UploadRequest Dqlite__UploadRequest;
 typedef struct Dqlite__ResolveRequest Dqlite__ResolveRequest;
 typedef struct Dqlite__ResolveRowsRequest Dqlite__ResolveRowsRequest;
@@ -58,7 +60,10 @@ typedef struct Dqlite__StatusResponse Dqlite__StatusResponse;
 typedef struct Dqlite__VerifyResponse Dqlite__VerifyResponse;
 typedef struct Dqlite__ListDatabasesResponse Dqlite__ListDatabasesResponse;
 typedef struct Dqlite__RaiseVersionResponse Dqlite__RaiseVersionResponse;
+typedef struct Dqlite__ListSessionsResponse Dqlite__ListSessionsResponse;
+typedef struct Dqlite__SessionReport Dqlite__SessionReport;
 typedef struct Dqlite__NodeReport Dqlite__NodeReport;
+typedef struct Dqlite__ContinuousBackupReport Dqlite__ContinuousBackupReport;
 typedef struct Dqlite__MemberReport Dqlite__MemberReport;
 typedef struct Dqlite__DatabaseReport Dqlite__DatabaseReport;
 typedef struct Dqlite__CopyReport Dqlite__CopyReport;
@@ -661,6 +666,34 @@ struct  Dqlite__RaiseVersionRequest
 
 
 /*
+ * Asks a node for the sessions of its clients. Any node responds.
+ */
+struct  Dqlite__ListSessionsRequest
+{
+  ProtobufCMessage base;
+};
+#define DQLITE__LIST_SESSIONS_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__list_sessions_request__descriptor) \
+     }
+
+
+/*
+ * Ends a session of any client of this node. Its statement is interrupted, and its transaction is rolled back.
+ */
+struct  Dqlite__EndSessionRequest
+{
+  ProtobufCMessage base;
+  /*
+   * The `number` of a SessionReport of this node.
+   */
+  uint64_t number;
+};
+#define DQLITE__END_SESSION_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__end_session_request__descriptor) \
+    , 0 }
+
+
+/*
  * Sends a piece of a SQLite file to import. Send the pieces to the leader, each after the response to the previous one.
  * The response to the last piece arrives when the import is committed.
  */
@@ -1054,6 +1087,93 @@ struct  Dqlite__RaiseVersionResponse
 
 
 /*
+ * The response to ListSessionsRequest.
+ */
+struct  Dqlite__ListSessionsResponse
+{
+  ProtobufCMessage base;
+  /*
+   * The sessions. Those that hold or await a write lock come first, and then those that run a statement.
+   */
+  size_t n_sessions;
+  Dqlite__SessionReport **sessions;
+  /*
+   * Number of further sessions, for which the response has no room.
+   */
+  uint64_t omitted;
+};
+#define DQLITE__LIST_SESSIONS_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__list_sessions_response__descriptor) \
+    , 0,NULL, 0 }
+
+
+/*
+ * A session on the reporting node.
+ */
+struct  Dqlite__SessionReport
+{
+  ProtobufCMessage base;
+  /*
+   * Identifies the session on this node. It is not the `session_id` of the session's requests.
+   */
+  uint64_t number;
+  /*
+   * The name in the client's certificate, or empty.
+   */
+  char *client_name;
+  /*
+   * The address from which the client has connected. Empty for a client in the node's own process.
+   */
+  char *client_address;
+  /*
+   * Name of the database.
+   */
+  char *database;
+  /*
+   * Milliseconds since the session began.
+   */
+  uint64_t age_ms;
+  /*
+   * The start of the SQL that runs or that ran last, without the values of its parameters.
+   */
+  char *statement;
+  /*
+   * Whether that SQL still runs, or waits to run.
+   */
+  protobuf_c_boolean running;
+  /*
+   * Milliseconds since that SQL began, or, if it no longer runs, since it ended.
+   */
+  uint64_t state_age_ms;
+  /*
+   * Whether a transaction is open.
+   */
+  protobuf_c_boolean in_transaction;
+  /*
+   * Whether the session has the write lock of the database.
+   */
+  protobuf_c_boolean holds_write_lock;
+  /*
+   * Whether the session waits for that lock.
+   */
+  protobuf_c_boolean awaits_write_lock;
+  /*
+   * Milliseconds for which the session has held the lock, or has waited for it.
+   */
+  uint64_t lock_age_ms;
+};
+#define DQLITE__SESSION_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__session_report__descriptor) \
+    , 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0 }
+
+
+typedef enum {
+  DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET = 0,
+  DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP_CONTINUOUS_BACKUP = 25
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__CASE)
+} Dqlite__NodeReport__OptionalContinuousBackupCase;
+
+/*
  * The state of one node, and its view of the cluster.
  */
 struct  Dqlite__NodeReport
@@ -1154,10 +1274,50 @@ struct  Dqlite__NodeReport
    * of permissions. Empty if there is none.
    */
   char *security_warning;
+  /*
+   * Whether the node knows that it was removed from the cluster.
+   */
+  protobuf_c_boolean removed;
+  Dqlite__NodeReport__OptionalContinuousBackupCase optional_continuous_backup_case;
+  union {
+    Dqlite__ContinuousBackupReport *continuous_backup;
+  };
 };
 #define DQLITE__NODE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string }
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+
+
+/*
+ * The continuous backup, as one node knows it. Only the leader stores changes, so other nodes report only `location`.
+ */
+struct  Dqlite__ContinuousBackupReport
+{
+  ProtobufCMessage base;
+  /*
+   * Where the backup is stored. It contains no key.
+   */
+  char *location;
+  /*
+   * Age of the oldest change that the storage lacks, in milliseconds. Zero if it has all.
+   */
+  uint64_t lag_ms;
+  /*
+   * Whether that age is much higher than usual.
+   */
+  protobuf_c_boolean behind;
+  /*
+   * The newest stored moment, in milliseconds since 1970. Zero if the node knows none.
+   */
+  uint64_t stored_ms;
+  /*
+   * A human-readable reason why changes are not stored or old objects are not deleted, or empty.
+   */
+  char *error;
+};
+#define DQLITE__CONTINUOUS_BACKUP_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__continuous_backup_report__descriptor) \
+    , (char *)protobuf_c_empty_string, 0, 0, 0, (char *)protobuf_c_empty_string }
 
 
 /*
@@ -1230,10 +1390,18 @@ struct  Dqlite__DatabaseReport
    * Size of its file in bytes. The newest changes are only in the log, until the next checkpoint.
    */
   uint64_t file_size;
+  /*
+   * Size of all its pages in bytes, with the newest changes. Zero if the node is too old to report it.
+   */
+  uint64_t size;
+  /*
+   * Bytes of `size` that are in free pages, which VACUUM would release.
+   */
+  uint64_t free_size;
 };
 #define DQLITE__DATABASE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__database_report__descriptor) \
-    , (char *)protobuf_c_empty_string, 0 }
+    , (char *)protobuf_c_empty_string, 0, 0, 0 }
 
 
 /*
@@ -1949,6 +2117,44 @@ Dqlite__RaiseVersionRequest *
 void   dqlite__raise_version_request__free_unpacked
                      (Dqlite__RaiseVersionRequest *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__ListSessionsRequest methods */
+void   dqlite__list_sessions_request__init
+                     (Dqlite__ListSessionsRequest         *message);
+size_t dqlite__list_sessions_request__get_packed_size
+                     (const Dqlite__ListSessionsRequest   *message);
+size_t dqlite__list_sessions_request__pack
+                     (const Dqlite__ListSessionsRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__list_sessions_request__pack_to_buffer
+                     (const Dqlite__ListSessionsRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ListSessionsRequest *
+       dqlite__list_sessions_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__list_sessions_request__free_unpacked
+                     (Dqlite__ListSessionsRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__EndSessionRequest methods */
+void   dqlite__end_session_request__init
+                     (Dqlite__EndSessionRequest         *message);
+size_t dqlite__end_session_request__get_packed_size
+                     (const Dqlite__EndSessionRequest   *message);
+size_t dqlite__end_session_request__pack
+                     (const Dqlite__EndSessionRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__end_session_request__pack_to_buffer
+                     (const Dqlite__EndSessionRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__EndSessionRequest *
+       dqlite__end_session_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__end_session_request__free_unpacked
+                     (Dqlite__EndSessionRequest *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__UploadRequest methods */
 void   dqlite__upload_request__init
                      (Dqlite__UploadRequest         *message);
@@ -2291,6 +2497,44 @@ Dqlite__RaiseVersionResponse *
 void   dqlite__raise_version_response__free_unpacked
                      (Dqlite__RaiseVersionResponse *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__ListSessionsResponse methods */
+void   dqlite__list_sessions_response__init
+                     (Dqlite__ListSessionsResponse         *message);
+size_t dqlite__list_sessions_response__get_packed_size
+                     (const Dqlite__ListSessionsResponse   *message);
+size_t dqlite__list_sessions_response__pack
+                     (const Dqlite__ListSessionsResponse   *message,
+                      uint8_t             *out);
+size_t dqlite__list_sessions_response__pack_to_buffer
+                     (const Dqlite__ListSessionsResponse   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ListSessionsResponse *
+       dqlite__list_sessions_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__list_sessions_response__free_unpacked
+                     (Dqlite__ListSessionsResponse *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__SessionReport methods */
+void   dqlite__session_report__init
+                     (Dqlite__SessionReport         *message);
+size_t dqlite__session_report__get_packed_size
+                     (const Dqlite__SessionReport   *message);
+size_t dqlite__session_report__pack
+                     (const Dqlite__SessionReport   *message,
+                      uint8_t             *out);
+size_t dqlite__session_report__pack_to_buffer
+                     (const Dqlite__SessionReport   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__SessionReport *
+       dqlite__session_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__session_report__free_unpacked
+                     (Dqlite__SessionReport *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__NodeReport methods */
 void   dqlite__node_report__init
                      (Dqlite__NodeReport         *message);
@@ -2309,6 +2553,25 @@ Dqlite__NodeReport *
                       const uint8_t       *data);
 void   dqlite__node_report__free_unpacked
                      (Dqlite__NodeReport *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ContinuousBackupReport methods */
+void   dqlite__continuous_backup_report__init
+                     (Dqlite__ContinuousBackupReport         *message);
+size_t dqlite__continuous_backup_report__get_packed_size
+                     (const Dqlite__ContinuousBackupReport   *message);
+size_t dqlite__continuous_backup_report__pack
+                     (const Dqlite__ContinuousBackupReport   *message,
+                      uint8_t             *out);
+size_t dqlite__continuous_backup_report__pack_to_buffer
+                     (const Dqlite__ContinuousBackupReport   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ContinuousBackupReport *
+       dqlite__continuous_backup_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__continuous_backup_report__free_unpacked
+                     (Dqlite__ContinuousBackupReport *message,
                       ProtobufCAllocator *allocator);
 /* Dqlite__MemberReport methods */
 void   dqlite__member_report__init
@@ -2612,6 +2875,12 @@ typedef void (*Dqlite__ListDatabasesRequest_Closure)
 typedef void (*Dqlite__RaiseVersionRequest_Closure)
                  (const Dqlite__RaiseVersionRequest *message,
                   void *closure_data);
+typedef void (*Dqlite__ListSessionsRequest_Closure)
+                 (const Dqlite__ListSessionsRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__EndSessionRequest_Closure)
+                 (const Dqlite__EndSessionRequest *message,
+                  void *closure_data);
 typedef void (*Dqlite__UploadRequest_Closure)
                  (const Dqlite__UploadRequest *message,
                   void *closure_data);
@@ -2666,8 +2935,17 @@ typedef void (*Dqlite__ListDatabasesResponse_Closure)
 typedef void (*Dqlite__RaiseVersionResponse_Closure)
                  (const Dqlite__RaiseVersionResponse *message,
                   void *closure_data);
+typedef void (*Dqlite__ListSessionsResponse_Closure)
+                 (const Dqlite__ListSessionsResponse *message,
+                  void *closure_data);
+typedef void (*Dqlite__SessionReport_Closure)
+                 (const Dqlite__SessionReport *message,
+                  void *closure_data);
 typedef void (*Dqlite__NodeReport_Closure)
                  (const Dqlite__NodeReport *message,
+                  void *closure_data);
+typedef void (*Dqlite__ContinuousBackupReport_Closure)
+                 (const Dqlite__ContinuousBackupReport *message,
                   void *closure_data);
 typedef void (*Dqlite__MemberReport_Closure)
                  (const Dqlite__MemberReport *message,
@@ -2738,6 +3016,8 @@ extern const ProtobufCMessageDescriptor dqlite__status_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__verify_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__list_databases_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__raise_version_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__list_sessions_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__end_session_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__upload_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__resolve_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__resolve_rows_request__descriptor;
@@ -2756,7 +3036,10 @@ extern const ProtobufCMessageDescriptor dqlite__status_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__verify_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__list_databases_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__raise_version_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__list_sessions_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__session_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__node_report__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__continuous_backup_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__member_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__database_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__copy_report__descriptor;

@@ -91,7 +91,9 @@ typedef enum {
   DQLITE__REQUEST__BODY_RESOLVE = 306,
   DQLITE__REQUEST__BODY_RESOLVE_ROWS = 307,
   DQLITE__REQUEST__BODY_AWAIT_CHANGE = 308,
-  DQLITE__REQUEST__BODY_ATOMIC_BATCH = 309
+  DQLITE__REQUEST__BODY_ATOMIC_BATCH = 309,
+  DQLITE__REQUEST__BODY_LIST_SESSIONS = 310,
+  DQLITE__REQUEST__BODY_END_SESSION = 311
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__REQUEST__BODY__CASE)
 } Dqlite__Request__BodyCase;
 
@@ -240,6 +242,8 @@ struct  Dqlite__Request
     Dqlite__ResolveRowsRequest *resolve_rows;
     Dqlite__AwaitChangeRequest *await_change;
     Dqlite__AtomicBatchRequest *atomic_batch;
+    Dqlite__ListSessionsRequest *list_sessions;
+    Dqlite__EndSessionRequest *end_session;
   };
 };
 #define DQLITE__REQUEST__INIT \
@@ -335,7 +339,8 @@ typedef enum {
   DQLITE__RESPONSE__BODY_STATUS = 300,
   DQLITE__RESPONSE__BODY_VERIFY = 301,
   DQLITE__RESPONSE__BODY_LIST_DATABASES = 302,
-  DQLITE__RESPONSE__BODY_RAISE_VERSION = 303
+  DQLITE__RESPONSE__BODY_RAISE_VERSION = 303,
+  DQLITE__RESPONSE__BODY_LIST_SESSIONS = 304
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__RESPONSE__BODY__CASE)
 } Dqlite__Response__BodyCase;
 
@@ -391,6 +396,7 @@ struct  Dqlite__Response
     Dqlite__VerifyResponse *verify;
     Dqlite__ListDatabasesResponse *list_databases;
     Dqlite__RaiseVersionResponse *raise_version;
+    Dqlite__ListSessionsResponse *list_sessions;
   };
 };
 #define DQLITE__RESPONSE__INIT \

@@ -8,6 +8,10 @@ public struct DatabaseReport: Hashable, Sendable {
     public var name: String
     /// Size of its file in bytes. The newest changes are only in the log, until the next checkpoint.
     public var fileSize: UInt64
+    /// Size of all its pages in bytes, with the newest changes. Zero if the node is too old to report it.
+    public var size: UInt64 = 0
+    /// Bytes of `size` that are in free pages, which VACUUM would release.
+    public var freeSize: UInt64 = 0
 
     @inlinable
     public init(name: String = "", fileSize: UInt64 = 0) {
@@ -28,6 +32,8 @@ extension DatabaseReport: ProtobufMessage {
         var size = 0
         if !self.name.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.name.utf8.count) }
         if self.fileSize != 0 { size &+= 1 &+ varintSize(self.fileSize) }
+        if self.size != 0 { size &+= 1 &+ varintSize(self.size) }
+        if self.freeSize != 0 { size &+= 1 &+ varintSize(self.freeSize) }
         return size
     }
 
@@ -35,6 +41,8 @@ extension DatabaseReport: ProtobufMessage {
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if !self.name.isEmpty { writer.string(self.name, key: ProtobufKey.name) }
         if self.fileSize != 0 { writer.varint(self.fileSize, key: ProtobufKey.fileSize) }
+        if self.size != 0 { writer.varint(self.size, key: ProtobufKey.size) }
+        if self.freeSize != 0 { writer.varint(self.freeSize, key: ProtobufKey.freeSize) }
     }
 
     @inlinable
@@ -44,6 +52,8 @@ extension DatabaseReport: ProtobufMessage {
             switch key {
             case ProtobufKey.name: self.name = try reader.string()
             case ProtobufKey.fileSize: self.fileSize = try reader.varint()
+            case ProtobufKey.size: self.size = try reader.varint()
+            case ProtobufKey.freeSize: self.freeSize = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -55,5 +65,7 @@ extension DatabaseReport {
     public enum ProtobufKey {
         @inlinable public static var name: UInt32 { 10 }
         @inlinable public static var fileSize: UInt32 { 16 }
+        @inlinable public static var size: UInt32 { 24 }
+        @inlinable public static var freeSize: UInt32 { 32 }
     }
 }

@@ -51,6 +51,10 @@ public struct NodeReport: Hashable, Sendable {
     /// A human-readable warning that a certificate expires soon, or that the node cannot use a changed certificate or
     /// list of permissions. Empty if there is none.
     public var securityWarning: String
+    /// Whether the node knows that it was removed from the cluster.
+    public var removed: Bool = false
+    /// The continuous backup, if the node has a storage for it.
+    public var continuousBackup: ContinuousBackupReport? = nil
 
     @inlinable
     public init(
@@ -137,6 +141,8 @@ extension NodeReport: ProtobufMessage {
         if !self.tlsMode.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.tlsMode.utf8.count) }
         if self.certificateExpiry != 0 { size &+= 2 &+ varintSize(self.certificateExpiry) }
         if !self.securityWarning.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.securityWarning.utf8.count) }
+        if self.removed { size &+= 3 }
+        if let value = self.continuousBackup { size &+= 2 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         return size
     }
 
@@ -167,6 +173,8 @@ extension NodeReport: ProtobufMessage {
         if !self.tlsMode.isEmpty { writer.string(self.tlsMode, key: ProtobufKey.tlsMode) }
         if self.certificateExpiry != 0 { writer.varint(self.certificateExpiry, key: ProtobufKey.certificateExpiry) }
         if !self.securityWarning.isEmpty { writer.string(self.securityWarning, key: ProtobufKey.securityWarning) }
+        if self.removed { writer.varint(1, key: ProtobufKey.removed) }
+        if let value = self.continuousBackup { writer.message(value, key: ProtobufKey.continuousBackup) }
     }
 
     @inlinable
@@ -201,6 +209,9 @@ extension NodeReport: ProtobufMessage {
             case ProtobufKey.tlsMode: self.tlsMode = try reader.string()
             case ProtobufKey.certificateExpiry: self.certificateExpiry = try reader.varint()
             case ProtobufKey.securityWarning: self.securityWarning = try reader.string()
+            case ProtobufKey.removed: self.removed = try reader.varint() != 0
+            case ProtobufKey.continuousBackup:
+                self.continuousBackup = try reader.nestedMessage(after: self.continuousBackup) as ContinuousBackupReport
             default: try reader.skip(key)
             }
         }
@@ -233,5 +244,7 @@ extension NodeReport {
         @inlinable public static var tlsMode: UInt32 { 170 }
         @inlinable public static var certificateExpiry: UInt32 { 176 }
         @inlinable public static var securityWarning: UInt32 { 186 }
+        @inlinable public static var removed: UInt32 { 192 }
+        @inlinable public static var continuousBackup: UInt32 { 202 }
     }
 }

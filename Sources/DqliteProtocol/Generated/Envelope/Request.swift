@@ -163,6 +163,10 @@ public struct Request: Hashable, Sendable {
         /// RowsResponse, or NULL for a statement without columns. ResolveRowsRequest returns the same result. This
         /// request requires FEATURE_ATOMIC_BATCH.
         indirect case atomicBatch(AtomicBatchRequest)
+        /// Asks a node for the sessions of its clients. Any node responds.
+        case listSessions(ListSessionsRequest)
+        /// Ends a session of any client of this node. Its statement is interrupted, and its transaction is rolled back.
+        indirect case endSession(EndSessionRequest)
     }
 
     /// ID of the request, chosen by the client. It must not be zero, and no other unfinished request on the connection
@@ -409,6 +413,8 @@ extension Request {
         @inlinable public static var resolveRows: UInt32 { 2458 }
         @inlinable public static var awaitChange: UInt32 { 2466 }
         @inlinable public static var atomicBatch: UInt32 { 2474 }
+        @inlinable public static var listSessions: UInt32 { 2482 }
+        @inlinable public static var endSession: UInt32 { 2490 }
     }
 }
 
@@ -624,6 +630,36 @@ extension Request {
             }
         }
     }
+
+    /// Asks a node for the sessions of its clients. Any node responds.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var listSessions: ListSessionsRequest? {
+        get { if case .listSessions(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.listSessions(newValue)
+            } else if case .listSessions? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// Ends a session of any client of this node. Its statement is interrupted, and its transaction is rolled back.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var endSession: EndSessionRequest? {
+        get { if case .endSession(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.endSession(newValue)
+            } else if case .endSession? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
 }
 
 extension Request.Body {
@@ -697,6 +733,8 @@ extension Request.AnyBody {
         case .resolveRows(let value): value
         case .awaitChange(let value): value
         case .atomicBatch(let value): value
+        case .listSessions(let value): value
+        case .endSession(let value): value
         }
     }
 
@@ -737,6 +775,8 @@ extension Request.AnyBody {
         case .resolveRows: (.write, nil)
         case .awaitChange: (.read, nil)
         case .atomicBatch: (.read, nil)
+        case .listSessions: (.administer, nil)
+        case .endSession: (.administer, nil)
         }
     }
 
@@ -778,6 +818,8 @@ extension Request.AnyBody {
         case .resolveRows(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .awaitChange(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .atomicBatch(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .listSessions(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .endSession(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -819,6 +861,8 @@ extension Request.AnyBody {
         case .resolveRows(let value): writer.message(value, key: Request.ProtobufKey.resolveRows)
         case .awaitChange(let value): writer.message(value, key: Request.ProtobufKey.awaitChange)
         case .atomicBatch(let value): writer.message(value, key: Request.ProtobufKey.atomicBatch)
+        case .listSessions(let value): writer.message(value, key: Request.ProtobufKey.listSessions)
+        case .endSession(let value): writer.message(value, key: Request.ProtobufKey.endSession)
         }
     }
 
@@ -929,6 +973,12 @@ extension Request.AnyBody {
         case Request.ProtobufKey.atomicBatch:
             let part: AtomicBatchRequest? = if case .atomicBatch(let value)? = earlier { value } else { nil }
             self = .atomicBatch(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.listSessions:
+            let part: ListSessionsRequest? = if case .listSessions(let value)? = earlier { value } else { nil }
+            self = .listSessions(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.endSession:
+            let part: EndSessionRequest? = if case .endSession(let value)? = earlier { value } else { nil }
+            self = .endSession(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

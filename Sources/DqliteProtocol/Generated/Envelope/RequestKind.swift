@@ -157,6 +157,10 @@ extension RequestKind {
     case awaitChange = 308
     /// ``AtomicBatchRequest``.
     case atomicBatch = 309
+    /// ``ListSessionsRequest``.
+    case listSessions = 310
+    /// ``EndSessionRequest``.
+    case endSession = 311
 }
 
 extension AnyRequestKind {
@@ -197,6 +201,8 @@ extension AnyRequestKind {
         case .resolveRows: ResolveRowsRequest.self
         case .awaitChange: AwaitChangeRequest.self
         case .atomicBatch: AtomicBatchRequest.self
+        case .listSessions: ListSessionsRequest.self
+        case .endSession: EndSessionRequest.self
         }
     }
 }

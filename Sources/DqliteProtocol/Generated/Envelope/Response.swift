@@ -93,6 +93,8 @@ public struct Response: Hashable, Sendable {
         indirect case listDatabases(ListDatabasesResponse)
         /// The response to RaiseVersionRequest.
         indirect case raiseVersion(RaiseVersionResponse)
+        /// The response to ListSessionsRequest.
+        indirect case listSessions(ListSessionsResponse)
     }
 
     /// ID of the request. Zero in the FailureResponse that the node sends before it closes the connection because of a
@@ -192,6 +194,7 @@ extension Response {
         @inlinable public static var verify: UInt32 { 2410 }
         @inlinable public static var listDatabases: UInt32 { 2418 }
         @inlinable public static var raiseVersion: UInt32 { 2426 }
+        @inlinable public static var listSessions: UInt32 { 2434 }
     }
 }
 
@@ -299,6 +302,21 @@ extension Response {
             }
         }
     }
+
+    /// The response to ListSessionsRequest.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var listSessions: ListSessionsResponse? {
+        get { if case .listSessions(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.listSessions(newValue)
+            } else if case .listSessions? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
 }
 
 extension Response.Body {
@@ -343,6 +361,7 @@ extension Response.AnyBody {
         case .verify(let value): value
         case .listDatabases(let value): value
         case .raiseVersion(let value): value
+        case .listSessions(let value): value
         }
     }
 
@@ -367,6 +386,7 @@ extension Response.AnyBody {
         case .verify(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .listDatabases(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .raiseVersion(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .listSessions(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -391,6 +411,7 @@ extension Response.AnyBody {
         case .verify(let value): writer.message(value, key: Response.ProtobufKey.verify)
         case .listDatabases(let value): writer.message(value, key: Response.ProtobufKey.listDatabases)
         case .raiseVersion(let value): writer.message(value, key: Response.ProtobufKey.raiseVersion)
+        case .listSessions(let value): writer.message(value, key: Response.ProtobufKey.listSessions)
         }
     }
 
@@ -450,6 +471,9 @@ extension Response.AnyBody {
         case Response.ProtobufKey.raiseVersion:
             let part: RaiseVersionResponse? = if case .raiseVersion(let value)? = earlier { value } else { nil }
             self = .raiseVersion(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.listSessions:
+            let part: ListSessionsResponse? = if case .listSessions(let value)? = earlier { value } else { nil }
+            self = .listSessions(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

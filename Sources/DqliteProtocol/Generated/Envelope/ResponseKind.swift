@@ -87,6 +87,8 @@ extension ResponseKind {
     case listDatabases = 302
     /// ``RaiseVersionResponse``.
     case raiseVersion = 303
+    /// ``ListSessionsResponse``.
+    case listSessions = 304
 }
 
 extension AnyResponseKind {
@@ -110,6 +112,7 @@ extension AnyResponseKind {
         case .verify: VerifyResponse.self
         case .listDatabases: ListDatabasesResponse.self
         case .raiseVersion: RaiseVersionResponse.self
+        case .listSessions: ListSessionsResponse.self
         }
     }
 }
