@@ -28,6 +28,8 @@
         }
 
         /// Issues certificates, and first creates the directory and the authority if they do not exist.
+        ///
+        /// - Parameter replaces: Whether to renew certificates. This never creates an authority.
         package func issue(for holders: [Holder], days: Int, replaces: Bool) throws {
             for (position, holder) in holders.enumerated() {
                 if holders[..<position].contains(where: { $0.name.lowercased() == holder.name.lowercased() }) {
@@ -43,6 +45,11 @@
                 }
             }
             if !self.has("ca.crt"), !self.has("ca.key") {
+                guard !replaces else {
+                    throw CertificateRefusal(
+                        "\(self.path) contains no authority, so there is nothing to renew; check the path, or omit "
+                            + "--renew to create one")
+                }
                 guard mkdir(self.path, 0o700) == 0 || errno == EEXIST else { throw Self.failure("create", self.path) }
                 try self.save(try Authority(), besides: [])
             }

@@ -111,6 +111,10 @@ private final class Download: Sendable {
             }
         } catch {
             try Task.checkCancellation()
+            // The user would otherwise suspect the local disk.
+            if error.server?.resultCodeName == "SQLITE_FULL" {
+                throw Refusal("the node at \(self.address) rejects the backup: \(DatabaseFailure(error: error))")
+            }
             throw DatabaseFailure(error: error)
         }
     }

@@ -29,37 +29,67 @@ struct DatabaseOptions: ParsableArguments {
 /// The options of commands that always contact a running cluster.
 typealias ClusterOptions = ClusterFlags<RequiredMembers>
 
-/// The way in which a command declares `--members`.
+/// Says whether a command needs a running cluster.
 protocol MembersOption: Sendable {
-    static var option: Option<[Addresses]> { get }
+    static var isRequired: Bool { get }
 }
 
 enum RequiredMembers: MembersOption {
-    static var option: Option<[Addresses]> {
-        Option(help: "Addresses of one or more nodes of the cluster, as HOST:PORT[,HOST:PORT…].")
-    }
+    static var isRequired: Bool { true }
 }
 
 /// The declaration for commands that can use a data directory instead of a cluster.
 enum OptionalMembers: MembersOption {
-    static var option: Option<[Addresses]> {
-        Option(
-            wrappedValue: [], help: "Addresses of one or more nodes of a running cluster, as HOST:PORT[,HOST:PORT…].")
-    }
+    static var isRequired: Bool { false }
 }
 
 /// The flags with which a command reaches a running cluster.
 struct ClusterFlags<Members: MembersOption>: ParsableArguments {
-    @Option var members: [Addresses]
+    @Option(help: "Addresses of one or more nodes of a running cluster, as HOST:PORT[,HOST:PORT…].")
+    var members: [Addresses] = []
+
+    @Option(
+        help: "A node's settings file, for the addresses and the certificates (or DQLITE_SETTINGS_FILE).",
+        completion: .file())
+    var settingsFile: String?
 
     @OptionGroup(title: "TLS (or DQLITE_TLS_CERTIFICATE and so on)") var tls: SettingFlags<TLSSettings>
 
-    init() { self._members = Members.option }
+    private var file = CommandSettings()
+    /// Whether a flag names the cluster, and not only the environment.
+    private var isNamed = false
+
+    private enum CodingKeys: CodingKey { case members, settingsFile, tls }
+
+    init() {}
+
+    mutating func validate() throws {
+        self.isNamed = !self.members.isEmpty || self.settingsFile != nil
+        let variable = NodeCommand.environment[CommandSettings.variable]
+        let path = self.settingsFile ?? (variable?.isEmpty == false ? variable : nil)
+        let needsFile = self.settingsFile != nil || (Members.isRequired && self.members.isEmpty)
+        do { if let path { self.file = try CommandSettings(file: path) } } catch {
+            // The variable may be meant for a node, whose file this user cannot read.
+            if needsFile { throw ValidationError(Terminal.safe("\(error)")) }
+            StandardStreams.report(Terminal.safe("Warning: ignoring \(CommandSettings.variable): \(error)"))
+        }
+        if self.members.isEmpty { self.members = self.file.addresses.map { Addresses(list: [$0]) } }
+        guard self.members.isEmpty, needsFile else { return }
+        throw ValidationError(
+            path.map { "\(Terminal.safe($0)) names no address of a node; add --members" }
+                ?? "Missing expected argument '--members <members>', or '--settings-file <settings-file>'")
+    }
+
+    /// Returns `true` if the user has chosen either the cluster or a data directory.
+    func isAlternative(to directory: String?) -> Bool { directory == nil ? !self.members.isEmpty : !self.isNamed }
+
+    /// Returns the certificates, or `nil` if there are none.
+    func certificates() throws -> DqliteTLSConfiguration? { try self.tls.configuration(file: self.file) }
 
     /// Returns the settings for connections to the cluster.
     func connection() throws -> DqliteConnectionConfiguration {
         var configuration = DqliteConnectionConfiguration()
-        configuration.tls = try self.tls.configuration()?.knowing(seeds: self.members.flatMap(\.list))
+        configuration.tls = try self.certificates()?.knowing(seeds: self.members.flatMap(\.list))
         return configuration
     }
 
@@ -147,6 +177,8 @@ extension DqliteAddress {
 /// A list of addresses.
 struct Addresses: ExpressibleByArgument {
     var list: [DqliteAddress]
+
+    init(list: [DqliteAddress]) { self.list = list }
 
     init?(argument: String) {
         guard let list = SettingFormat.addresses.parse(argument) else { return nil }

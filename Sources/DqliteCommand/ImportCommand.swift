@@ -33,10 +33,10 @@ struct ImportCommand: AsyncParsableCommand {
     var file: String
 
     func validate() throws {
-        guard self.cluster.members.isEmpty != (self.dataDir == nil) else {
+        guard self.cluster.isAlternative(to: self.dataDir) else {
             throw ValidationError("Specify either --members for a running cluster, or --data-dir for a new node.")
         }
-        if self.replace, self.cluster.members.isEmpty { throw ValidationError("--replace needs --members.") }
+        if self.replace, self.dataDir != nil { throw ValidationError("--replace needs --members.") }
     }
 
     func run() async throws {

@@ -77,9 +77,10 @@ struct SettingFlags<Group: SettingGroup>: ParsableArguments, CustomReflectable {
 }
 
 extension SettingFlags where Group == TLSSettings {
-    /// Returns the certificates that the flags or the variables name, or `nil` if there are none.
-    func configuration() throws -> DqliteTLSConfiguration? {
+    /// Returns the certificates that the flags, the variables, or the file name, or `nil` if there are none.
+    func configuration(file: CommandSettings) throws -> DqliteTLSConfiguration? {
         let variables = NodeCommand.environment.filter { name, _ in Setting.tls.contains { $0.variable == name } }
+            .merging(file.tlsVariables) { $0.isEmpty ? $1 : $0 }
         guard let tls = try NodeSettings.program.reading(flags: self.values, variables: variables).node.tls else {
             return nil
         }

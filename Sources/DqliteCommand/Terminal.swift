@@ -68,7 +68,7 @@ enum Terminal {
     }
 
     /// Returns the number of columns that the text occupies. Unlike `wcwidth`, this does not depend on the locale.
-    private static func width(of text: String) -> Int {
+    static func width(of text: String) -> Int {
         if text.utf8.allSatisfy({ $0 < 0x80 }) { return text.utf8.count }
         return text.reduce(0) { width, character in
             guard let first = character.unicodeScalars.first else { return width }

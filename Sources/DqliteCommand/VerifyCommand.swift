@@ -18,7 +18,7 @@ struct VerifyCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterFlags<OptionalMembers>
 
     func validate() throws {
-        guard (self.dataDir == nil) != self.cluster.members.isEmpty else {
+        guard self.cluster.isAlternative(to: self.dataDir) else {
             throw ValidationError("give either --data-dir or --members")
         }
     }
@@ -28,7 +28,7 @@ struct VerifyCommand: AsyncParsableCommand {
         let line = ProgressLine("Waiting for the members to read their files")
         defer { line.end() }
         let result = try await ClusterVerification(
-            members: self.cluster.members.flatMap(\.list).map(\.description), tls: try self.cluster.tls.configuration())
+            members: self.cluster.members.flatMap(\.list).map(\.description), tls: try self.cluster.certificates())
         line.end()
         for problem in result.problems { print(problem) }
         guard result.problems.isEmpty else { throw ExitCode.failure }

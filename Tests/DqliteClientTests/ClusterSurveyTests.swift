@@ -3,9 +3,14 @@ import Testing
 
 @testable import DqliteClient
 
-/// Tests the advice for a cluster that has no leader.
+/// Tests the status that follows from the reports of nodes.
 struct ClusterSurveyTests {
     private func summary(withProblem problem: String) throws -> String {
+        try self.status { $0.problem = problem }.summary
+    }
+
+    /// Returns the status of three voters that all respond.
+    private func status(_ change: (inout NodeReport) -> Void) throws -> DqliteClusterStatus {
         var survey = ClusterSurvey()
         let members = (1...3 as ClosedRange<UInt64>).map { id in
             var member = MemberReport()
@@ -15,10 +20,45 @@ struct ClusterSurveyTests {
         for member in members {
             var report = NodeReport()
             (report.serverID, report.programVersion, report.members) = (member.serverID, "0.4.0", members)
-            report.problem = problem
+            change(&report)
             survey.answers.append(.init(address: try #require(DqliteAddress(member.address)), report: report))
         }
-        return try #require(survey.status).summary
+        return try #require(survey.status)
+    }
+
+    @Test func onlyTheLeaderKnowsTheLagOfTheContinuousBackup() throws {
+        func backup(leader: UInt64, on nodes: [UInt64]) throws -> DqliteClusterStatus.ContinuousBackup? {
+            try self.status { report in
+                report.serving = report.serverID == leader
+                var backup = ContinuousBackupReport()
+                backup.location = "/backup"
+                if report.serving {
+                    (backup.lagMilliseconds, backup.behind) = (90_000, true)
+                    (backup.storedMilliseconds, backup.error) = (7, "no space")
+                }
+                if nodes.contains(report.serverID) { report.continuousBackup = backup }
+            }.continuousBackup
+        }
+        #expect(
+            try backup(leader: 2, on: [1, 2, 3])
+                == .init(
+                    location: "/backup", storedMilliseconds: 7, lag: .seconds(90), isBehind: true, error: "no space"))
+        #expect(try backup(leader: 0, on: [3]) == .init(location: "/backup"))
+        #expect(try backup(leader: 2, on: [1, 3])?.error?.contains("the leader has no storage") == true)
+        #expect(try backup(leader: 2, on: []) == nil)
+    }
+
+    @Test(arguments: [false, true]) func removedNodeIsNamedUnlessItIsAMemberAgain(isMember: Bool) throws {
+        let status = try self.status { report in
+            (report.serving, report.removed) = (report.serverID == 1, report.serverID == 3)
+            if !isMember { report.members.removeLast() }
+        }
+        #expect(status.removedNodes == (isMember ? [] : ["db3:9001"]))
+    }
+
+    @Test func sizesOfAnOlderNodeAreUnknown() throws {
+        let status = try self.status { $0.databases = [DatabaseReport(name: "a", fileSize: 8192)] }
+        #expect(status.databases == [.init(name: "a", fileSize: 8192, size: nil, freeSize: nil)])
     }
 
     @Test(arguments: [

@@ -13,7 +13,8 @@
         private var output: [UInt8] = []
 
         /// - Parameter hasEditor: Whether the shell may use libedit.
-        init(_ node: Node, hasEditor: Bool) throws {
+        /// - Parameter command: A command to run instead of the shell.
+        init(_ node: Node, hasEditor: Bool, command: [String]? = nil) throws {
             self.hasEditor = hasEditor
             var size = winsize(ws_row: 50, ws_col: 250, ws_xpixel: 0, ws_ypixel: 0)
             try #require(openpty(&self.terminal, &self.device, nil, nil, &size) == 0)
@@ -21,7 +22,8 @@
             _ = fcntl(self.terminal, F_SETFL, O_NONBLOCK)
             // Only the controlling terminal of a session turns Ctrl-C into a signal.
             let variables = ["HOME=\(node.folder)", "TERM=\(hasEditor ? "xterm" : "dumb")", "LC_ALL=C"]
-            self.process = try spawnProcess("/usr/bin/env", variables + ["setsid", "--ctty"] + node.command()) {
+            let arguments = variables + ["setsid", "--ctty"] + (command ?? node.command())
+            self.process = try spawnProcess("/usr/bin/env", arguments) {
                 for number: CInt in 0...2 { posix_spawn_file_actions_adddup2(&$0, self.device, number) }
             }
         }

@@ -74,10 +74,34 @@ struct ClusterSurvey: Sendable {
         status.version = self.answers.first { !$0.isOld && $0.report.clusterVersion > 0 }
             .map { Int(clamping: best.isOld ? $0.report.clusterVersion : best.report.clusterVersion) }
         let reporter = best.isOld ? self.answers.first { !$0.isOld } : best
-        status.databases = (reporter?.report.databases ?? []).map { .init(name: $0.name, fileSize: $0.fileSize) }
+        status.databases = (reporter?.report.databases ?? []).map { report in
+            var database = DqliteClusterStatus.Database(name: report.name, fileSize: report.fileSize)
+            if report.size > 0 { (database.size, database.freeSize) = (report.size, report.freeSize) }
+            return database
+        }
+        status.continuousBackup = self.continuousBackup(best.report)
+        // The leader may have added such a node again.
+        let members = best.report.serving ? best.report.members.map(\.serverID) : []
+        status.removedNodes = self.answers.filter { $0.report.removed && !members.contains($0.report.serverID) }
+            .map(\.address.description)
         status.members = best.report.members.map { self.member($0, best.report) }
         status.summary = status.leader == nil ? self.summaryWithoutLeader(status) : Self.summary(status)
         return status
+    }
+
+    private func continuousBackup(_ best: NodeReport) -> DqliteClusterStatus.ContinuousBackup? {
+        let others = best.members.compactMap { self.answer(of: $0)?.report.continuousBackup }
+        guard let report = best.continuousBackup ?? others.first else { return nil }
+        var backup = DqliteClusterStatus.ContinuousBackup(location: report.location)
+        guard best.serving else { return backup }
+        guard best.continuousBackup != nil else {
+            backup.error = "the leader has no storage for it; give all nodes the same --backup-to"
+            return backup
+        }
+        (backup.lag, backup.isBehind) = (.milliseconds(report.lagMilliseconds), report.behind)
+        if report.storedMilliseconds > 0 { backup.storedMilliseconds = report.storedMilliseconds }
+        if !report.error.isEmpty { backup.error = report.error }
+        return backup
     }
 
     private func member(_ view: MemberReport, _ best: NodeReport) -> DqliteClusterStatus.Member {

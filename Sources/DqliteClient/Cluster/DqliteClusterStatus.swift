@@ -63,6 +63,24 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var name: String
         /// The size of its file in bytes, without the changes since the last checkpoint.
         public var fileSize: UInt64
+        /// The size of all its pages in bytes, with the newest changes, or `nil` if the node is too old to report it.
+        public var size: UInt64?
+        /// The bytes of ``size`` that are in free pages. New rows reuse them, and `VACUUM` releases them.
+        public var freeSize: UInt64?
+    }
+
+    /// The state of the continuous backup. Only a leader knows more than its location.
+    public struct ContinuousBackup: Hashable, Sendable {
+        /// Where the backup is stored. It contains no key.
+        public var location: String
+        /// The newest stored moment, in milliseconds since 1970, or `nil` if none is known.
+        public var storedMilliseconds: UInt64?
+        /// The age of the oldest change that the storage lacks. It is zero if it has all, and `nil` if this is unknown.
+        public var lag: Duration?
+        /// Whether the lag is much higher than usual.
+        public var isBehind = false
+        /// A human-readable reason why changes are not stored or old objects are not deleted.
+        public var error: String?
     }
 
     /// The members, in the order in which they joined.
@@ -73,6 +91,10 @@ public struct DqliteClusterStatus: Hashable, Sendable {
     public var version: Int?
     /// The databases of the leader. Without a leader, those of the node with the newest data.
     public var databases: [Database] = []
+    /// The continuous backup, or `nil` if no node that has responded has a storage for it.
+    public var continuousBackup: ContinuousBackup?
+    /// The addresses at which the caller has reached nodes that were removed from the cluster.
+    public var removedNodes: [String] = []
     /// A sentence about the state of the cluster, followed by advice if something is wrong.
     public var summary = ""
     /// The address at which the caller has reached the leader.

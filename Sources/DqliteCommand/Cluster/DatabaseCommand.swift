@@ -7,14 +7,24 @@ struct DatabaseCommand: ParsableCommand {
         commandName: "database", abstract: "List and delete databases.", subcommands: [List.self, Delete.self])
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the databases, with one name in each line.")
+        static let configuration = CommandConfiguration(
+            abstract: "List the databases.",
+            discussion: "A terminal shows their sizes too. A pipe or a file receives one name in each line.")
 
         @OptionGroup var cluster: ClusterOptions
         @Option(help: "The form of the output.") var format = StatusFormat.table
+        @Flag(help: "Show the sizes also in a pipe or a file, and in JSON.") var sizes = false
 
         func run() async throws {
             let names = try await self.cluster.databaseNames()
-            try show(self.format == .json ? jsonLine(names) : names.map { Terminal.safe($0) + "\n" }.joined())
+            guard self.sizes || (self.format == .table && Terminal.isOutput) else {
+                return try show(
+                    self.format == .json ? jsonLine(names) : names.map { Terminal.safe($0) + "\n" }.joined())
+            }
+            // The request for the names has confirmed that the leader has all committed changes.
+            let databases = try await self.cluster.withCluster { try await $0.statusWithLeader().databases }
+            if self.format == .json { return try show(jsonLine(databases.map(StatusJSON.Database.init))) }
+            try show(DqliteClusterStatus.table(of: databases, isTerminal: Terminal.isOutput))
         }
     }
 

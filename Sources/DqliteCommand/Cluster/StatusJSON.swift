@@ -35,6 +35,21 @@ struct StatusJSON: Encodable {
     struct Database: Encodable {
         let name: String
         let fileBytes: UInt64
+        let sizeBytes: UInt64?
+        let freeBytes: UInt64?
+
+        init(_ database: DqliteClusterStatus.Database) {
+            (self.name, self.fileBytes) = (database.name, database.fileSize)
+            (self.sizeBytes, self.freeBytes) = (database.size, database.freeSize)
+        }
+    }
+
+    struct ContinuousBackup: Encodable {
+        let location: String
+        let storedMilliseconds: UInt64?
+        let lagSeconds: Double?
+        let behind: Bool
+        let error: String?
     }
 
     var healthy = false
@@ -44,6 +59,8 @@ struct StatusJSON: Encodable {
     var version: Int?
     var members: [Member] = []
     var databases: [Database] = []
+    var continuousBackup: ContinuousBackup?
+    var removedNodes: [String]?
 
     init(failure: String) { self.summary = failure }
 
@@ -62,7 +79,13 @@ struct StatusJSON: Encodable {
                 securityWarning: member.securityWarning, failureDomain: member.failureDomain,
                 weight: member.weight)
         }
-        self.databases = status.databases.map { Database(name: $0.name, fileBytes: $0.fileSize) }
+        self.databases = status.databases.map(Database.init)
+        self.continuousBackup = status.continuousBackup.map { backup in
+            ContinuousBackup(
+                location: backup.location, storedMilliseconds: backup.storedMilliseconds,
+                lagSeconds: backup.lag.map { $0 / .seconds(1) }, behind: backup.isBehind, error: backup.error)
+        }
+        if !status.removedNodes.isEmpty { self.removedNodes = status.removedNodes }
     }
 }
 

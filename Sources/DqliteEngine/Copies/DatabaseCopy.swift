@@ -91,11 +91,12 @@ public final class DatabaseCopy: Sendable {
         guard descriptor >= 0 else { throw self.failure("create") }
         path.withUnsafeBufferPointer { _ = unlink($0.baseAddress!) }
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-        if self.freeSpace(tooSmallFor: size, on: descriptor) != nil {
+        if let free = self.freeSpace(tooSmallFor: size, on: descriptor) {
             close(descriptor)
             throw EngineError(
                 code: FailureCode.full,
-                message: "there is not enough disk space for a copy of the database, which has \(size) bytes")
+                message: "there is not enough disk space for a copy of the database, which has \(size) bytes; the "
+                    + "node has \(free >> 20) MiB free in \(directory), and keeps \(self.reserve >> 20) MiB in reserve")
         }
         return descriptor
     }

@@ -15,7 +15,7 @@ package struct DatabaseFile: Sendable {
     private let path: String
     /// The size in bytes, or `nil` if the file does not exist.
     private(set) var size: Int?
-    private var header = [UInt8](repeating: 0, count: Int(RP_HEADER_SIZE))
+    private(set) var header = [UInt8](repeating: 0, count: Int(RP_HEADER_SIZE))
 
     /// Examines a file without changing it.
     package init(path: String) throws(EngineError) {

@@ -187,7 +187,7 @@ public final class DqliteNode: Service {
                     reportCopy: { request, done in member.respond(done) { await member.reportCopy(request) } },
                     reportStatus: { [weak self] done in
                         member.respond(done) { [self] in
-                            await self?.report().map { .success($0) } ?? .failure(.isStopping)
+                            await self?.report(countsFreePages: true).map { .success($0) } ?? .failure(.isStopping)
                         }
                     }, upload: member.uploads.receive),
                 security: self.configuration.security, metrics: metrics, logger: self.logger)

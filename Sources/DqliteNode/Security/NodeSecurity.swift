@@ -18,6 +18,10 @@ final class NodeSecurity: Sendable, CustomReflectable {
     private let needsMark: Bool
     /// The host of this node, and those by which it finds its cluster.
     private let hosts: (own: [String], seeds: [String])
+    /// The name that clients expect in the certificate, unless they use a shared one.
+    private let ownName: String?
+    /// The names under which clients can find any node, so that the certificate needs only one of them.
+    private let sharedNames: [String]
     /// The hosts of which clients expect one in the certificate, because an earlier certificate had them.
     private let expectedHosts = Mutex<[String]>([])
     private let files = SmallFile.Cache()
@@ -34,6 +38,14 @@ final class NodeSecurity: Sendable, CustomReflectable {
         self.needsMark = configuration.requiresTLS && configuration.secret == nil && !configuration.seeds.isEmpty
         let address = configuration.advertisedAddress ?? configuration.address
         self.hosts = ([address].compactMap(\.host), configuration.seeds.compactMap(\.host))
+        self.ownName = tls.serverName ?? address.host.flatMap { ["0.0.0.0", "::"].contains($0) ? nil : $0 }
+        if case .membersNamed = configuration.start {
+            self.sharedNames = self.hosts.seeds
+        } else {
+            // A node that has an IP address and finds its cluster by name, as in Kubernetes, has no lasting host.
+            let hasNumber = address.host.flatMap(TLSCertificate.addressBytes) != nil
+            self.sharedNames = hasNumber ? self.hosts.seeds.filter { TLSCertificate.addressBytes($0) == nil } : []
+        }
     }
 
     /// Whether a list says what each client may do.
@@ -80,12 +92,21 @@ final class NodeSecurity: Sendable, CustomReflectable {
 
     /// Records the hosts under which the current certificate serves clients, unless it lacks the expected ones.
     private func noteHosts() {
-        guard let own = self.credentials.current?.own, self.hostWarning == nil else { return }
+        guard let own = self.credentials.current?.own, self.lostHostWarning == nil else { return }
         let valid = [self.hosts.own, self.hosts.seeds].map { $0.filter(own.isValid(forHost:)) }
         self.expectedHosts.withLock { $0 = valid.first { !$0.isEmpty } ?? [] }
     }
 
     private var hostWarning: String? {
+        if let warning = self.lostHostWarning { return warning }
+        guard let own = self.credentials.current?.own, let name = self.ownName,
+            !([name] + self.sharedNames).contains(where: own.isValid(forHost:))
+        else { return nil }
+        return "the certificate \(own.label) is valid for \(own.hostList), but not for \(name); renew it with this "
+            + "host, or set the name that clients expect (--tls-server-name)"
+    }
+
+    private var lostHostWarning: String? {
         let expected = self.expectedHosts.withLock { $0 }
         guard let own = self.credentials.current?.own, let host = expected.first,
             !expected.contains(where: own.isValid(forHost:))

@@ -35,8 +35,8 @@ struct Figure: Sendable {
             value: { Double($0.members.count { $0.role == .voter }) }),
         Figure(label: "dqlite_node_databases", "The number of databases", value: { Double($0.databases.count) }),
         Figure(
-            label: "dqlite_node_database_bytes", "The size of all database files",
-            value: { $0.databases.reduce(0) { $0 + Double($1.fileSize) } }),
+            label: "dqlite_node_database_bytes", "The size of all databases",
+            value: { $0.databases.reduce(0) { $0 + Double($1.size) } }),
         Figure(label: "dqlite_node_log_bytes", "The size of the log", value: { Double($0.logSize) }),
         Figure(
             label: "dqlite_node_disk_free_bytes", "The free space on the disk of the data directory",

@@ -26,8 +26,8 @@ extension Member {
         return report
     }
 
-    /// Returns the whole report, except for the fields that ``DqliteNode/report()`` adds.
-    func fullReport() async throws -> NodeReport {
+    /// Returns the whole report, except for the fields that ``DqliteNode/report(countsFreePages:)`` adds.
+    func fullReport(countsFreePages: Bool) async throws -> NodeReport {
         let partial = try await self.reportOfRaft()
         return try await DqliteNode.blocking {
             var report = partial
@@ -40,10 +40,7 @@ extension Member {
                 (report.diskFree, report.diskSize) = (UInt64(disk.free), UInt64(disk.size))
             }
             report.logSize = UInt64(self.log.status.size)
-            report.databases = ((try? self.engines.engine?.databaseNames()) ?? []).map { name in
-                let size = PlainDatabase.size(ofFile: self.directory.databases + "/" + name)
-                return DatabaseReport(name: name, fileSize: UInt64(size ?? 0))
-            }
+            report.databases = (try? self.engines.engine?.databaseReports(countsFreePages: countsFreePages)) ?? []
             return report
         }
     }
@@ -71,8 +68,12 @@ extension Member {
 
 extension DqliteNode {
     /// Returns the status of this node, or `nil` if it is not running.
-    func report() async -> NodeReport? {
-        guard let member = self.member.withLock({ $0 }), var report = try? await member.fullReport() else { return nil }
+    ///
+    /// - Parameter countsFreePages: Whether the report has the free pages of the databases, which no metric needs.
+    func report(countsFreePages: Bool = false) async -> NodeReport? {
+        guard let member = self.member.withLock({ $0 }),
+            var report = try? await member.fullReport(countsFreePages: countsFreePages)
+        else { return nil }
         report.weight = self.clients.withLock { $0 }?.weight ?? 0
         report.backupAgeMilliseconds = self.lastBackupAge.map { max(1, $0.wholeMilliseconds) } ?? 0
         report.backupError = self.lastBackupError ?? ""

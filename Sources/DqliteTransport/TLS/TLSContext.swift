@@ -87,6 +87,12 @@ package final class TLSContext: Sendable {
             let forPeers = self.forPeers
             let isTrusted = peerProtocol == nil || (isCurrent ? forPeers.acceptsItself() : namesFit)
             self.distrust = isTrusted ? nil : self.chainProblem
+            // Such a node would reject everyone.
+            if !isTrusted, roots.allSatisfy({ $0 == chain[0] }) {
+                throw TLSFailure(
+                    "\(paths.certificate) is its own authority, but its extensions, such as CA:FALSE, forbid that; "
+                        + "create an authority and a certificate with \"dqlite certificates\"")
+            }
         }
 
         private static func certificates(in bytes: [UInt8], _ path: String) throws(TLSFailure) -> [NIOSSLCertificate] {

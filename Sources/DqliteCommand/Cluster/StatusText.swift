@@ -1,0 +1,110 @@
+import DqliteClient
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+/// The output of `dqlite status` for people.
+extension DqliteClusterStatus {
+    /// The most databases that the text names.
+    private static let listedDatabases = 8
+
+    /// - Parameter isTerminal: Whether the text must fit the screen. Scripts need each member and each sentence in one
+    ///   line.
+    func text(isTerminal: Bool) -> String {
+        let hasBackups = self.members.contains { $0.backupAge != nil }
+        let header =
+            ["ID", "ADDRESS", "ROLE", "HEALTH", "LAG", "CONTACT", "VERSION", "DISK FREE"]
+            + (hasBackups ? ["BACKUP"] : [])
+        let rows = self.members.map { member in
+            let cells: [String?] = [
+                "\(member.id)", member.address, self.role(of: member), "\(member.health)", member.lag.map { "\($0)" },
+                member.lastContact.map(Self.age), member.version, member.freeDiskSpace.map(Self.size),
+            ]
+            return (cells + (hasBackups ? [member.backupAge.map(Self.age)] : [])).map { $0 ?? "-" }
+        }
+        var text = (isTerminal ? Terminal.narrowTables(header, rows, key: 1) : Terminal.table(header, rows)) + "\n"
+        if !self.databases.isEmpty { text += Self.table(of: self.largestDatabases, isTerminal: isTerminal) + "\n" }
+        let names = isTerminal && !self.databases.isEmpty ? [] : ["Databases: \(self.databaseNames)"]
+        let lines = (self.memberNotes + self.backupNotes + names + [self.summary]).map(Terminal.safe)
+        return text + lines.flatMap { isTerminal ? Terminal.wrapped($0) : [$0] }.map { $0 + "\n" }.joined()
+    }
+
+    static func table(of databases: [Database], isTerminal: Bool) -> String {
+        let header = ["DATABASE", "SIZE", "IN FREE PAGES"]
+        let rows = databases.map { [$0.name, $0.size.map(Self.size) ?? "-", $0.freeSize.map(Self.size) ?? "-"] }
+        return isTerminal ? Terminal.narrowTables(header, rows, key: 0) : Terminal.table(header, rows)
+    }
+
+    /// The largest databases, and one entry with the sums of the others.
+    private var largestDatabases: [Database] {
+        let sorted = self.databases.sorted { ($0.size ?? 0) > ($1.size ?? 0) }
+        let others = sorted.dropFirst(Self.listedDatabases)
+        guard others.count > 1, var rest = others.first else { return sorted }
+        rest.name = "(\(others.count) more)"
+        if rest.size != nil {
+            rest.size = others.compactMap(\.size).reduce(0, &+)
+            rest.freeSize = others.compactMap(\.freeSize).reduce(0, &+)
+        }
+        return sorted.prefix(Self.listedDatabases) + [rest]
+    }
+
+    private var databaseNames: String {
+        // A node lists no databases until it has applied its log.
+        if self.databases.isEmpty { return self.leader == nil ? "not known" : "none" }
+        let names = self.databases.prefix(Self.listedDatabases).map(\.name).joined(separator: ", ")
+        let others = self.databases.count - Self.listedDatabases
+        return others > 0 ? names + ", and \(others) more" : names
+    }
+
+    private var memberNotes: [String] {
+        var lines: [String] = []
+        for member in self.members {
+            if let problem = member.problem { lines.append("\(member.address) is \(member.health): \(problem).") }
+            if let warning = member.securityWarning { lines.append("\(member.address) warns: \(warning).") }
+            if let mode = member.tlsMode, mode != "require" {
+                lines.append("\(member.address) still accepts plain text (--tls-mode \(mode)).")
+            }
+            if let error = member.backupError {
+                lines.append("\(member.address) has failed to save a backup: \(error).")
+            }
+        }
+        return lines + self.removedNodes.map { "\($0) was removed from the cluster; use the addresses of the members." }
+    }
+
+    private var backupNotes: [String] {
+        guard let backup = self.continuousBackup else { return [] }
+        var state = "Continuous backup: \(backup.location)"
+        if let stored = backup.storedMilliseconds {
+            state +=
+                ", stored up to " + Date(timeIntervalSince1970: Double(min(stored / 1000, 1 << 37))).ISO8601Format()
+        } else if backup.lag != nil {
+            state += ", no stored moment is known"
+        }
+        if let lag = backup.lag { state += ", lag \(Self.length(lag))" }
+        if let error = backup.error {
+            return [state, "The continuous backup \(backup.isBehind ? "is behind" : "has a problem"): \(error)."]
+        }
+        return backup.isBehind ? [state, "The continuous backup is behind."] : [state]
+    }
+
+    func role(of member: Member) -> String { member.id == self.leader ? "leader" : member.role.rawValue }
+
+    private static func age(_ duration: Duration) -> String { self.length(duration) + " ago" }
+
+    private static func length(_ duration: Duration) -> String {
+        let units: [(Duration, String)] = [
+            (.seconds(86400), "days"), (.seconds(3600), "h"), (.seconds(60), "min"), (.seconds(1), "s"),
+        ]
+        let (unit, name) = units.first { duration >= $0.0 * 2 } ?? (.milliseconds(1), "ms")
+        return "\(Int(duration / unit)) \(name)"
+    }
+
+    static func size(_ bytes: UInt64) -> String {
+        let units = [(40, "TiB"), (30, "GiB"), (20, "MiB")]
+        let (shift, name) = units.first { bytes >> $0.0 > 0 } ?? (10, "KiB")
+        return "\((Double(bytes) / Double(1 << shift) * 10).rounded() / 10) \(name)"
+    }
+}

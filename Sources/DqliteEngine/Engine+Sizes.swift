@@ -1,0 +1,41 @@
+internal import CReplicaPager
+package import DqliteProtocol
+internal import DqliteRaft
+internal import Synchronization
+
+extension Engine {
+    /// Returns the sizes of the databases that ``databaseNames()`` lists. It opens no database, but may wait for the
+    /// disk.
+    ///
+    /// - Parameter countsFreePages: Whether to find the free pages too. That takes time for each page that no
+    ///   checkpoint has copied yet.
+    package func databaseReports(countsFreePages: Bool) throws(EngineError) -> [DatabaseReport] {
+        try self.databaseNames().map { name in
+            let path = "\(self.directory)/\(name)"
+            var report = DatabaseReport(name: name, fileSize: UInt64(PlainDatabase.size(ofFile: path) ?? 0))
+            let open = self.state.withLock { $0.databases[DatabaseKey(name)] }
+            let pager = open?.isRestoring == false ? open?.database.pager : nil
+            // The file of a closed database has all changes.
+            report.size = pager.map { UInt64($0.statistics.pages) * UInt64(RP_PAGE_SIZE) } ?? report.fileSize
+            if countsFreePages, let header = pager?.firstPage ?? (try? DatabaseFile(path: path))?.header {
+                // See "The Database Header" in SQLite's description of its file format.
+                let pages = header[36..<40].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+                report.freeSize = min(report.size, pages * UInt64(RP_PAGE_SIZE))
+            }
+            return report
+        }
+    }
+}
+
+extension Pager {
+    /// The first page of the committed view, or `nil` if the database is closed or damaged.
+    fileprivate var firstPage: [UInt8]? {
+        self.ifOpen { handle -> [UInt8]? in
+            var copy: OpaquePointer?
+            guard rp_copy_begin(handle, &copy) == 0 else { return nil }
+            defer { rp_copy_end(copy) }
+            var page = [UInt8](repeating: 0, count: Int(RP_PAGE_SIZE))
+            return rp_copy_read(copy, 1, 1, &page) == 0 ? page : nil
+        } ?? nil
+    }
+}

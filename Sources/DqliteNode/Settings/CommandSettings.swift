@@ -1,0 +1,35 @@
+package import DqliteMembership
+import DqliteTransport
+
+/// The parts of a node's settings file with which a command reaches the cluster.
+///
+/// It ignores the other settings, because they can name files that only the node may read.
+package struct CommandSettings: Sendable {
+    /// The variable that names the file.
+    package static var variable: String { Setting.settingsFile.variable }
+
+    /// The members. Without them, the nodes to join and the node itself.
+    package private(set) var addresses: [DqliteAddress] = []
+    /// The values for TLS, by the names of their variables.
+    package private(set) var tlsVariables: [String: String] = [:]
+
+    /// Creates the settings of an empty file.
+    package init() {}
+
+    package init(file path: String) throws {
+        let relevant = Setting.tls + [.members, .join, .address, .advertise]
+        var values: [String: SettingValue] = [:]
+        for value in try SettingsFile.read(path, from: SmallFile.Cache()) { values[value.name] = value }
+        var settings = NodeSettings.program
+        for setting in relevant {
+            if let value = values[setting.variable], !value.text.isEmpty { try setting.apply(value, &settings) }
+        }
+        for setting in Setting.tls { self.tlsVariables[setting.variable] = values[setting.variable]?.text }
+        let listening = values[Setting.address.variable]?.text.isEmpty == false ? settings.node.address : nil
+        var own = settings.node.advertisedAddress ?? listening
+        if let host = own?.host, let port = own?.port, let loopback = ["0.0.0.0": "127.0.0.1", "::": "::1"][host] {
+            own = .hostname(loopback, port: port)
+        }
+        self.addresses = settings.members ?? (settings.join ?? []) + [own].compactMap(\.self).filter { $0.port != 0 }
+    }
+}
