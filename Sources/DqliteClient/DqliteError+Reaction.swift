@@ -59,6 +59,9 @@ extension DqliteError {
     /// Whether a database is damaged, and no member that responds has a good copy (rule 45).
     package var isDamage: Bool { self.code == .sqlite && self.server?.extendedResultCode == FailureCode.corrupt }
 
+    /// Whether the node runs no further request of the session, because it has ended the session or is shutting down.
+    package var endsSession: Bool { self.code == .sqlite && self.server?.extendedResultCode == FailureCode.abort }
+
     /// Whether a transaction that failed with this error may succeed if it runs again immediately.
     package var isTemporary: Bool { self.reaction(of: .transaction) != .fail }
 }

@@ -132,7 +132,7 @@ public final class Engine: Sendable {
             space: SpaceLedger(
                 freeSpace: { [directory = self.directory] in configuration.freeSpace(directory) },
                 now: { [clock = self.clock] in clock.now }), events: events)
-        self.state = Mutex(State(checkpoints: checkpoints))
+        self.state = Mutex(State(lastSession: configuration.sessionNumberBase, checkpoints: checkpoints))
         self.recoveryTarget = checkpoints.values.reduce(.zero) { $1.intent > $1.done ? max($0, $1.intent) : $0 }
         guard self.pool.start(), self.lanePool.start(), self.checkpointPool.start(), self.clock.start() else {
             self.pool.stop()

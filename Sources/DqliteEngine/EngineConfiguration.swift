@@ -140,6 +140,13 @@ public struct EngineConfiguration: Sendable {
     /// Receives the committed and the total bytes of a large batch after each part. It must not block.
     package var progressed: @Sendable (_ database: String, _ done: Int, _ total: Int) -> Void = { _, _, _ in }
 
+    /// Receives events of sessions, on any thread. It must not block.
+    package var sessionEvents: (@Sendable (SessionEvent) -> Void)?
+    /// The time after which a running request is reported as slow, or `nil` if none is.
+    package var slowStatement: Duration?
+    /// The number after which those of the sessions begin.
+    package var sessionNumberBase: UInt64 = 0
+
     /// Asks the log to remove the entries that it does not need, because the disk is full. It must not block.
     package var lacksSpace: @Sendable () -> Void = {}
     /// Returns why no majority of the nodes can store this many more bytes, or `nil` if one can. May block.

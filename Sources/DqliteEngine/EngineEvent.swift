@@ -17,4 +17,9 @@ public enum EngineEvent: Sendable {
     case overlayLost(database: String, reason: String)
     /// The node cannot continue and must be stopped.
     case failed(EngineError)
+
+    /// Whether the event only follows from a change of the leader, after which clients repeat their writes.
+    package var isChangeOfLeader: Bool {
+        if case .overlayLost(_, let reason) = self { reason == OverlayLoss.leadershipLost.text } else { false }
+    }
 }

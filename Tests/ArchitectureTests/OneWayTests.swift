@@ -38,8 +38,8 @@ import Testing
             allowed: [
                 "Backoff.swift", "Watchers.swift", "DqliteDatabase.swift", "DqliteNode.swift",
                 "DqliteNode+BackupSchedule.swift", "Figure.swift", "Member.swift", "Member+Changes.swift",
-                "Member+Copies.swift", "Member+Scan.swift", "Member+Versions.swift", "Member+Watch.swift",
-                "NodeSecurity.swift", "Uploads.swift",
+                "Member+Copies.swift", "Member+Removal.swift", "Member+Scan.swift", "Member+Versions.swift",
+                "Member+Watch.swift", "NodeSecurity.swift", "Uploads.swift",
             ], replacement: "wait(until:atMost:) on the MemberState, or Backoff.retry"),
         Ban(
             pattern: #"\.confirmFreshness\("#, example: "cluster.confirmFreshness(within: .zero) { _ in }",

@@ -93,6 +93,7 @@ struct Shell {
         if let code = (error as? ScriptFailure)?.cause?.code, ![.sqlite, .cancelled, .rowTooLarge].contains(code) {
             return false
         }
+        if (error as? ScriptFailure)?.cause?.endsSession == true { return false }
         guard await runner.isInTransaction else { return true }
         do { try await runner.checkTransaction() } catch { return false }
         if await !runner.isInTransaction { StandardStreams.report("The transaction has ended.") }

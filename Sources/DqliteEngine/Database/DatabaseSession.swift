@@ -1,3 +1,4 @@
+internal import DqliteProtocol
 internal import DqliteRaft
 
 /// A session, as its database and the lane see it.
@@ -10,6 +11,8 @@ protocol DatabaseSession: AnyObject, Sendable {
     var idleSince: Instant? { get }
     /// See ``SessionStateMachine/snapshotStart``.
     var snapshotStart: Instant? { get }
+    /// Describes the session, except for its part in the write lock.
+    func report(now: Instant, withStatement: Bool) -> SessionReport
     func writeLockGranted(_ ticket: WriterQueue.Ticket)
     func writeLockTimedOut(_ expiry: WriterQueue.Expiry)
     /// Continues the operation after its wait for a commit or for proof of leadership has ended. The calling thread

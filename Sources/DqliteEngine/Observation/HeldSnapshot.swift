@@ -72,7 +72,13 @@ final class HeldSnapshot: Sendable {
 
     /// Closes the snapshot, at the latest when the running request ends. Further reads of it fail.
     func lose(because reason: StopReason) {
-        self.state.withLock { if $0.reader != nil { $0.loss = $0.loss ?? EngineError(reason) } }
+        let error = EngineError(reason)
+        let isNew = self.state.withLock { state in
+            guard state.reader != nil, state.loss == nil else { return false }
+            state.loss = error
+            return true
+        }
+        if isNew { self.database.reportLimit(error.message, of: self.session) }
         _ = self.release(onlyIfLost: true)
     }
 

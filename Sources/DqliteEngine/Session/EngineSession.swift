@@ -19,8 +19,18 @@ public final class EngineSession: Sendable {
         var claims: Int?
         /// Whether the engine has decided to close the idle session.
         var isRetired = false
+        var client = SessionClient()
+        /// When to try again to close a session that an administrator has ended, or `nil` if none has.
+        var endCheck: Instant?
+        var slowness: SlowStatement
 
         var isDispensable: Bool { self.claims == 0 && self.machine.isIdle }
+        /// When the running operation has to be reported as slow, or `nil` if it never has to be.
+        var slowTime: Instant? {
+            self.slowness.limit(ofOperationSince: self.machine.operationStart).flatMap {
+                self.machine.time(afterWorking: $0)
+            }
+        }
     }
 
     typealias Machine = SessionStateMachine<Execution>
@@ -28,6 +38,7 @@ public final class EngineSession: Sendable {
     /// The number of the session in the engine, which is never reused.
     let number: UInt64
     let database: Database
+    private let opening: Instant
     private let connection: ObjectIdentifier?
     private let stopFlag: StopFlag
     private let resumes: ResumeCount
@@ -51,7 +62,9 @@ public final class EngineSession: Sendable {
         self.connection = connection
         self.stopFlag = stopFlag
         self.resumes = resumes
-        self.state = Mutex(State(machine: Machine(limits: limits)))
+        self.opening = database.parts.clock.now
+        self.state = Mutex(
+            State(machine: Machine(limits: limits), slowness: SlowStatement(limit: configuration.slowStatement)))
         self.runner = StatementRunner(
             number: number, database: database, mode: mode, encoding: encoding, isStateless: isStateless,
             stopFlag: stopFlag, resumes: resumes)
@@ -132,7 +145,7 @@ public final class EngineSession: Sendable {
     }
 
     /// Whether the session was closed and accepts no more requests.
-    public var isOver: Bool { self.state.withLock { $0.machine.isClosing } }
+    public var isOver: Bool { self.state.withLock { $0.machine.isClosing || $0.endCheck != nil } }
 
     /// The error for requests if the session is over because its database was damaged, or `nil` if it was not. Even
     /// after the repair, the client has to open another session.
@@ -171,17 +184,68 @@ public final class EngineSession: Sendable {
     public func close(completion: @escaping @Sendable () -> Void) { self.close(because: .closing, completion) }
 
     func close(because reason: StopReason, _ completion: @escaping @Sendable () -> Void) {
-        let isClosed = self.state.withLock { state in
-            if !state.machine.isClosed { state.completions.append(completion) }
-            return state.machine.isClosed
-        }
-        if isClosed { return self.clock.perform(completion) }
+        self.whenClosed(completion)
         self.act { $0.close(because: reason) }
         self.endWait(because: reason)
     }
 
+    private func whenClosed(_ completion: @escaping @Sendable () -> Void) {
+        let isClosed = self.state.withLock { state in
+            if !state.machine.isClosed { state.completions.append(completion) }
+            return state.machine.isClosed
+        }
+        if isClosed { self.clock.perform(completion) }
+    }
+
     /// See ``SessionStateMachine/isIdle``.
     var isIdle: Bool { self.state.withLock { $0.machine.isIdle } }
+}
+
+// MARK: Administration
+
+extension EngineSession {
+    /// The time between two attempts to close an ended session that is still busy.
+    private static let endInterval = Duration.milliseconds(10)
+
+    var isStateless: Bool { self.runner.isStateless }
+
+    /// Names the client in reports.
+    package func identify(as client: SessionClient) { self.state.withLock { $0.client = client } }
+
+    /// Whether the session is over because an administrator has ended it.
+    package var isEnded: Bool { self.state.withLock { $0.endCheck != nil } }
+
+    /// See ``Engine/endSession(_:completion:)``.
+    func end(completion: @escaping @Sendable () -> Void) {
+        self.whenClosed(completion)
+        self.continueEnding(now: self.clock.now)
+    }
+
+    private func continueEnding(now: Instant) {
+        self.state.withLock { ($0.isRetired, $0.endCheck) = (true, now + Self.endInterval) }
+        self.act { $0.end() }
+        self.endWait(because: .ended)
+    }
+
+    func report(now: Instant, withStatement: Bool) -> SessionReport {
+        var report = self.state.withLock { state in
+            if withStatement, let operation = state.machine.unbegunOperation, operation.kind != .finalize {
+                self.runner.noteStatement(of: operation)
+            }
+            var report = SessionReport(
+                number: self.number, clientName: state.client.name, clientAddress: state.client.address,
+                database: self.database.name)
+            let (start, isIdle) = (state.machine.operationStart, state.machine.isIdle)
+            (report.running, report.inTransaction) = (start != nil, state.machine.isInTransaction)
+            let since = start ?? (isIdle ? state.machine.lastUse ?? self.opening : now)
+            report.stateAgeMilliseconds = (now - since).wholeMilliseconds
+            return report
+        }
+        report.ageMilliseconds = (now - self.opening).wholeMilliseconds
+        if self.runner.snapshot.start != nil { report.inTransaction = true }
+        if withStatement { report.statement = self.runner.statementText.text }
+        return report
+    }
 }
 
 // MARK: Sessions that their owners can replace
@@ -241,7 +305,14 @@ extension EngineSession: DatabaseSession {
     func releaseOverlay() { self.act { $0.release() } }
 
     func alarm(now: Instant) {
-        self.state.withLock { if let alarm = $0.alarm, alarm <= now { $0.alarm = nil } }
+        let (isSlow, isEnded) = self.state.withLock { state in
+            if let alarm = state.alarm, alarm <= now { state.alarm = nil }
+            let isSlow = state.slowTime.map { $0 <= now } ?? false
+            if isSlow { state.slowness.reported(operationSince: state.machine.operationStart) }
+            return (isSlow, state.endCheck != nil)
+        }
+        if isSlow { self.database.report(self.number) { .slow($0) } }
+        if isEnded { self.continueEnding(now: now) }
         self.act { $0.alarm(now: now) }
         self.runner.snapshot.alarm(now: now)
         if case .pool(let kind)? = self.state.withLock({ $0.machine.scheduledPlace }) {
@@ -311,7 +382,9 @@ extension EngineSession {
     }
 
     private static func updateAlarm(_ state: inout State) -> Instant? {
-        guard let next = state.machine.nextAlarm else { return nil }
+        var next = state.machine.nextAlarm
+        if !state.machine.isClosing, let own = state.endCheck ?? state.slowTime { next = min(next ?? own, own) }
+        guard let next else { return nil }
         // An alarm that fires too early is harmless, because it sets the next one.
         if let alarm = state.alarm, alarm <= next { return nil }
         state.alarm = next

@@ -8,38 +8,6 @@ internal import DqliteRaft
 ///
 /// `Operation` is the type of the session's requests.
 struct SessionStateMachine<Operation: Sendable>: Sendable {
-    /// The purpose of a slice.
-    enum Slice: Sendable {
-        /// Begins an operation.
-        case begin(Operation)
-        /// Continues the operation. If it has waited for a commit or for proof of leadership, this contains the
-        /// outcome.
-        case proceed(CommitOutcome?)
-        /// Rolls back the open transaction of an idle session, for the given reason.
-        case rollBack(StopReason)
-        /// Closes the overlay connection, unless the session still needs it.
-        case release
-        /// Closes the session.
-        case close
-    }
-
-    /// The action that ``EngineSession`` has to perform after an event.
-    enum Action: Sendable {
-        case none
-        /// Run this slice on the current thread.
-        case run(Slice)
-        /// Request a thread, which then calls ``beginSlice(for:)``.
-        case schedule(SlicePlace)
-        /// Wake the lane, because the scheduled slice can no longer wait until the lane admits transactions.
-        case wakeLane
-        /// Interrupt the running operation.
-        case stopRunning
-        /// Fail an operation that has not begun, then call ``delivered(now:isInTransaction:hasSnapshot:)``.
-        case fail(Operation, StopReason)
-        /// Fail the operation, which does not affect the state of the session.
-        case reject(Operation, StopReason)
-    }
-
     /// The time limits of a session.
     struct Limits: Sendable {
         /// How long an operation may run, not counting the time while its result is paused.
@@ -187,6 +155,30 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
         }
     }
 
+    var isInTransaction: Bool { self.transaction != nil }
+
+    /// When the current operation was requested, or `nil` if there is none.
+    var operationStart: Instant? { if case .operating(let run) = self.state { run.start } else { nil } }
+
+    /// When the last operation ended, or `nil` if there was none or the session is not idle.
+    var lastUse: Instant? { if case .idle(let since) = self.state { since } else { nil } }
+
+    /// The operation that waits for its first thread. No slice is running in the meantime.
+    var unbegunOperation: Operation? {
+        guard case .operating(let run) = self.state, case .begins(let operation) = run.phase else { return nil }
+        return operation
+    }
+
+    /// Returns when the operation will have taken this long, or `nil` while it waits for another client or its own.
+    func time(afterWorking duration: Duration) -> Instant? {
+        guard case .operating(let run) = self.state, run.stop == nil else { return nil }
+        switch run.phase {
+        case .waitsForWriteLock, .paused: return nil
+        case .begins, .proceeds, .running, .awaitsCommit:
+            return max(run.resumption + (duration - run.earlierDuration), run.transactionStart + duration)
+        }
+    }
+
     // MARK: Requests
 
     /// Requests an operation.
@@ -232,6 +224,10 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
     }
 
     mutating func interrupt() -> Action { self.stop(because: .interrupted) }
+
+    /// Stops the operation, or closes the session if it is idle. An operation that waits for its commit continues, so
+    /// that its client learns the outcome. Call this again until the session closes.
+    mutating func end() -> Action { self.isIdle ? self.close(because: .ended) : self.stop(because: .ended) }
 
     /// Stops an operation whose pool thread other clients need.
     mutating func stopForOthers(now: Instant) -> Action {
@@ -581,15 +577,4 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
     }
 
     mutating func closed() { self.state = .closed }
-}
-
-/// Where a slice runs.
-enum SlicePlace: Equatable, Sendable {
-    /// The lane of the database, for the session that holds the write lock.
-    case lane
-    /// A pool thread from the client's share.
-    case pool(JobKind)
-    /// Any pool thread, because the slice only ends an operation, a transaction, or the session, and therefore takes
-    /// little time.
-    case ending
 }

@@ -45,13 +45,15 @@ extension StatementRunner {
                 case self.configuration.maximumTransactionSize: ", or raise --maximum-transaction-size"
                 default: ", or raise the version of the cluster (docs/upgrading.md)"
                 }
-            return "database or disk is full: a transaction may change at most \(limit) bytes of pages; "
-                + "use several smaller transactions" + advice
+            return self.reportingLimit(
+                "database or disk is full: a transaction may change at most \(limit) bytes of pages; "
+                    + "use several smaller transactions" + advice)
         }
         if code.primary == SQLITE_FULL, TemporaryFiles.takeLimitHit() {
             let growth = self.configuration.temporarySizeGrows ? ", and twice the size of the database" : ""
-            return "the statement needs too much space for temporary files; all statements of the node together may "
-                + "use \(self.configuration.maximumTemporarySize) bytes (--maximum-temporary-size)" + growth
+            return self.reportingLimit(
+                "the statement needs too much space for temporary files; all statements of the node together may "
+                    + "use \(self.configuration.maximumTemporarySize) bytes (--maximum-temporary-size)" + growth)
         }
         // SQLite has this error for a table without free rowids too.
         if code.primary == SQLITE_FULL, rp_take_disk_full() {
@@ -60,7 +62,7 @@ extension StatementRunner {
                 + "removes old log entries, so try again, or free some disk space"
         }
         if code.primary == SQLITE_NOMEM, let limit = self.connection?.takeMemoryLimitHit() {
-            return self.message(of: limit)
+            return self.reportingLimit(self.message(of: limit))
         }
         // The connection has no message for errors that the engine itself detected.
         guard let connection = self.connection, sqlite3_extended_errcode(connection.handle) == code.value else {

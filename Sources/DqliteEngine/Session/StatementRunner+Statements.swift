@@ -30,6 +30,7 @@ extension StatementRunner {
                 // Check the transaction before compiling the statement, because some PRAGMAs take effect while they are
                 // compiled.
                 if let sql = execution.script.sql, !SQLText.isBlank(sql, from: execution.script.offset) {
+                    if execution.script.offset > 0 || execution.context.isBatch { self.noteStatement(of: execution) }
                     try self.checkTransaction()
                 }
                 switch try self.findStatement(at: thread) {
@@ -364,9 +365,10 @@ extension StatementRunner {
                 let owner = execution.context.isBatch ? "a batch" : "a writing statement"
                 throw EngineError(
                     code: FailureCode.tooBig,
-                    message: "the rows of \(owner) are held until it is committed, and may have at most "
-                        + "\(self.configuration.maximumHeldResult) bytes, or less if all sessions together use too "
-                        + "much memory; return fewer rows")
+                    message: self.reportingLimit(
+                        "the rows of \(owner) are held until it is committed, and may have at most "
+                            + "\(self.configuration.maximumHeldResult) bytes, or less if all sessions together use too "
+                            + "much memory; return fewer rows"))
             }
             return .paused(resumes: resumes)
         case .awaitsCommit(let transaction): return .awaitsCommit(transaction)

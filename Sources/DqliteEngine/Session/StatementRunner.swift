@@ -33,6 +33,7 @@ final class StatementRunner: @unchecked Sendable {
     let resumes: ResumeCount
     /// The snapshot for requests that hold one. Any thread may use it.
     let snapshot: HeldSnapshot
+    let statementText = StatementText()
 
     /// The borrowed connection on the committed view, while a request uses it.
     var reader: Reader?
@@ -104,6 +105,7 @@ final class StatementRunner: @unchecked Sendable {
 
     func begin(_ execution: Execution) {
         self.execution = execution
+        if execution.kind != .finalize { self.noteStatement(of: execution) }
         execution.wasInTransaction = self.isInTransaction
     }
 
@@ -178,6 +180,7 @@ final class StatementRunner: @unchecked Sendable {
         let voidReason = self.overlayIsVoid ? self.database.lastLoss : nil
         let reason = self.stopFlag.take()
         if case .failure(var error) = response {
+            if let reason { self.reportStop(reason) }
             self.abandonStatement(execution)
             if self.hasCommittedDespiteFailure() { error.outcome = .committed }
             if case .awaitsWriteLock = execution.stage {
@@ -271,8 +274,9 @@ final class StatementRunner: @unchecked Sendable {
         let sink = self.running.sink
         var part = start
         while true {
-            if self.stopFlag.isSet {
-                var error = EngineError(self.stopFlag.reason ?? .interrupted)
+            if let reason = self.stopFlag.reason {
+                self.reportStop(reason)
+                var error = EngineError(reason)
                 error.code = FailureCode.interrupted
                 // Only the rows of a batch are held in an open transaction.
                 let isOpen = self.isInTransaction
@@ -353,6 +357,7 @@ final class StatementRunner: @unchecked Sendable {
 
     /// Rolls back a transaction between two requests.
     func rollBack(because reason: StopReason) {
+        self.reportStop(reason)
         self.overlay?.connection.rollBack()
         self.abort = EngineError(reason)
         self.transactionEnd = self.abort?.message

@@ -9,6 +9,8 @@ enum StopReason: Equatable, Sendable {
     /// The operation has used a thread for this long, and other clients wait for one.
     case threadNeeded(Duration)
     case closing
+    /// An administrator has ended the session.
+    case ended
     /// The engine was closed for this reason.
     case engineClosing(String)
     /// The caller ran an operation while another one was running.
@@ -29,7 +31,8 @@ enum StopReason: Equatable, Sendable {
     /// interrupted, and if the overlay is lost, the commit itself reports the outcome.
     var endsWaitForCommit: Bool {
         switch self {
-        case .interrupted, .overlayLost, .snapshotTooOld, .transactionTooLong, .statementTooLong, .threadNeeded: false
+        case .interrupted, .overlayLost, .snapshotTooOld, .transactionTooLong, .statementTooLong, .threadNeeded, .ended:
+            false
         default: true
         }
     }
@@ -37,9 +40,21 @@ enum StopReason: Equatable, Sendable {
     /// Whether this reason also rolls back an open transaction.
     var endsTransaction: Bool {
         switch self {
-        case .transactionTooLong, .transactionIdle, .closing, .engineClosing, .overlayLost, .snapshotTooOld: true
+        case .transactionTooLong, .transactionIdle, .closing, .ended, .engineClosing, .overlayLost, .snapshotTooOld:
+            true
         case .resultNotRead, .interrupted, .timedOut, .statementTooLong, .threadNeeded, .overlapping, .overloaded,
             .writeTimeout:
+            false
+        }
+    }
+
+    /// Whether the operation or its transaction has exceeded a limit of the node.
+    var isLimit: Bool {
+        switch self {
+        case .statementTooLong, .threadNeeded, .transactionTooLong, .transactionIdle, .resultNotRead, .snapshotTooOld:
+            true
+        case .interrupted, .timedOut, .closing, .ended, .engineClosing, .overlapping, .overloaded, .writeTimeout,
+            .overlayLost:
             false
         }
     }
@@ -67,6 +82,8 @@ extension EngineError {
                     + "run fewer long requests at the same time")
         case .closing:
             self.init(code: FailureCode.interrupted, message: "interrupted: the session was closed")
+        case .ended:
+            self.init(code: FailureCode.interrupted, message: "interrupted: an administrator has ended the session")
         case .engineClosing(let reason):
             self.init(code: FailureCode.interrupted, message: "interrupted: \(reason)")
         case .overlapping:
@@ -107,7 +124,7 @@ extension EngineError {
 
 extension Duration {
     /// The duration as it appears in messages, such as `20 ms` or `5.0 s`.
-    var text: String {
+    package var text: String {
         let (seconds, attoseconds) = self.components
         if seconds == 0 { return "\(attoseconds / 1_000_000_000_000_000) ms" }
         return "\(seconds).\(attoseconds / 100_000_000_000_000_000) s"

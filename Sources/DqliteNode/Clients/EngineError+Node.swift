@@ -41,6 +41,13 @@ extension EngineError {
     static var isStopping: EngineError { .busy("the node is stopping") }
     static var isShuttingDown: EngineError { .rejected(FailureCode.abort, "the node is shutting down") }
 
+    /// A client repeats an aborted request on a new connection. After a rollback, it keeps its connection.
+    static func sessionIsEnded(inTransaction: Bool) -> EngineError {
+        .rejected(
+            inTransaction ? FailureCode.abortRollback : FailureCode.abort,
+            "an administrator has ended the session, and rolled back its transaction if it had one; open another")
+    }
+
     /// The error as a response to a client.
     package var response: Response.AnyBody {
         var failure = FailureResponse(code: self.code, message: self.message, outcome: self.outcome)

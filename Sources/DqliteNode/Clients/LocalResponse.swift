@@ -47,7 +47,6 @@ extension NodeState {
         case .verify(let verify): return self.verify(verify)
         case .listDatabases: return self.listDatabases()
         case .raiseVersion: return self.raiseVersion()
-        case .listSessions, .endSession: return .now(EngineError.unsupported("unknown request").response)
         case .upload(let upload): return self.upload(upload.piece)
         case .describe(let describe):
             guard describe.format == 0 else {
@@ -67,20 +66,17 @@ extension NodeState {
         case .remove(let remove): return self.change(.member(.remove(NodeID(remove.serverID))))
         case .transfer(let transfer):
             return self.change(.transfer(transfer.serverID == 0 ? nil : NodeID(transfer.serverID)))
-        case .deleteDatabase(let delete):
-            return .later { [storage] respond in
-                storage.delete(database: delete.name) { respond($0.map { .empty(EmptyResponse()) }.response) }
-            }
-        // The connection itself handles these requests, or passes them to the engine.
+        // The connection or the caller handles these requests, or passes them to the engine.
         case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .cancel, .grant, .closeSession, .batch,
-            .resolve, .resolveRows, .awaitChange, .atomicBatch:
+            .resolve, .resolveRows, .awaitChange, .atomicBatch, .listSessions, .endSession, .deleteDatabase:
             return .now(EngineError.unknownRequest.response)
         }
     }
 
     /// The leader, or `nil` if this node does not know it, is not a voter, or is itself a leader that does not serve
-    /// clients yet.
+    /// clients yet. A removed node names the leader of its former cluster.
     var knownLeader: Configuration.Server? {
+        if let removal = self.removal { return removal.leader }
         let view = self.cluster.view
         guard view.configuration.isVoter(NodeID(self.id)) else { return nil }
         // A new leader rejects requests until it has applied all entries of earlier terms. Until then, do not direct
@@ -90,11 +86,15 @@ extension NodeState {
     }
 
     var servers: ServersResponse {
-        ServersResponse(
+        if let removal = self.removal { return ServersResponse(servers: removal.servers) }
+        return ServersResponse(
             servers: self.cluster.view.configuration.servers.map { server in
                 Server(serverID: server.id.rawValue, address: self.address(of: server), role: server.role.serverRole)
             })
     }
+
+    /// A node that was added again can lead before it has noticed that.
+    private var removal: Removal? { self.cluster.isServing ? nil : self.administration.removal() }
 
     /// Returns the address to give to clients. After an import or a move, the configuration has an old address for this
     /// node until the leader has changed it, and a node of another cluster may be listening there.

@@ -18,6 +18,8 @@ final class NodeState: Sendable {
         }
         var reportStatus: @Sendable (@escaping Completion<NodeReport>) -> Void = { $0(.failure(.isStopping)) }
         var upload: @Sendable (Upload, @escaping Completion<Void>) -> Void = { $1(.failure(.unknownRequest)) }
+        /// Returns what the node knows about its former cluster, or `nil` if it is not removed.
+        var removal: @Sendable () -> Removal? = { nil }
     }
 
     let id: UInt64
@@ -31,6 +33,7 @@ final class NodeState: Sendable {
     /// The certificates and permissions, or `nil` if the node has none.
     let security: NodeSecurity?
     let denials: RejectionLog
+    let sessionLog: SessionLog
     let limits: DqliteNodeConfiguration.Limits
     let timeouts: DqliteNodeConfiguration.Timeouts
     let storage: any Storage
@@ -54,6 +57,7 @@ final class NodeState: Sendable {
         self.administration = administration ?? Administration { cluster.change($0, completion: $1) }
         self.security = security
         self.denials = RejectionLog(logger: logger)
+        self.sessionLog = SessionLog(logger: logger)
         self.limits = limits
         self.dumps = DumpPermits(count: limits.dumps)
         self.requestMemory = RequestMemory(limit: limits.requestBytes)

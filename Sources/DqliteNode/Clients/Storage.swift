@@ -12,6 +12,9 @@ protocol Storage: Sendable {
     func delete(database: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
     func databaseNames() throws(EngineError) -> [String]
     func beginWriteSession() -> UInt64?
+    func sessionReports(withStatements: Bool) -> [SessionReport]
+    /// See ``Engine/endSession(_:completion:)``.
+    func endSession(_ number: UInt64, completion: @escaping @Sendable () -> Void) -> SessionReport?
 }
 
 /// A session of the engine. See ``EngineSession``.
@@ -28,7 +31,9 @@ package protocol StorageSession: AnyObject, Sendable {
     var isOver: Bool { get }
     /// See ``EngineSession/damage``.
     var damage: EngineError? { get }
+    var isEnded: Bool { get }
     var wantsWriteLock: Bool { get }
+    func identify(as client: SessionClient)
     func claim() -> Bool
     func endClaim()
     func resume()
@@ -40,6 +45,8 @@ extension EngineSession: StorageSession {}
 
 extension StorageSession {
     package var damage: EngineError? { nil }
+    package var isEnded: Bool { false }
+    package func identify(as _: SessionClient) {}
 
     /// A storage that never closes idle sessions needs no claims.
     package func claim() -> Bool { true }
@@ -99,6 +106,14 @@ struct EngineStorage: Storage {
     }
 
     func beginWriteSession() -> UInt64? { self.slot.engine?.beginWriteSession() }
+
+    func sessionReports(withStatements: Bool) -> [SessionReport] {
+        self.slot.engine?.sessionReports(withStatements: withStatements) ?? []
+    }
+
+    func endSession(_ number: UInt64, completion: @escaping @Sendable () -> Void) -> SessionReport? {
+        self.slot.engine?.endSession(number, completion: completion)
+    }
 }
 
 /// The body of a request for the engine.

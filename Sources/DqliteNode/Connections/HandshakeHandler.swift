@@ -1,5 +1,6 @@
 import DqliteEngine
 import DqliteFraming
+import DqliteMembership
 import DqliteProtocol
 import DqliteTransport
 import Logging
@@ -82,7 +83,7 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
                 $0.writeEnvelope(Response(requestID: 0, anyBody: EngineError.tooManyConnections.response))
             }
         }
-        guard let handler = self.node.flatMap({ self.handler(for: word, $0) }) else {
+        guard let handler = self.node.flatMap({ self.handler(for: word, $0, context.remoteAddress) }) else {
             self.logger.debug("Connection closed: unknown protocol", metadata: ["word": "\(word)"])
             return context.close(promise: nil)
         }
@@ -104,13 +105,17 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    private func handler(for word: UInt64, _ node: NodeState) -> (any ChannelHandler)? {
+    private func handler(for word: UInt64, _ node: NodeState, _ socket: SocketAddress?) -> (any ChannelHandler)? {
+        let address = socket?.ipAddress.map { DqliteAddress.hostname($0, port: socket?.port ?? 0).description }
+        let identity = SessionClient(name: self.certificate?.name ?? "", address: address ?? "unknown")
         let isLimited = node.security?.hasPermissions == true && self.certificate?.isNode != true
         let client = isLimited ? self.certificate?.name ?? "" : nil
         return switch word {
         case Preface.dqlite, Preface.dqliteLegacy:
-            DqliteConnectionHandler(node: node, client: client, isLegacy: word != Preface.dqlite, logger: self.logger)
-        case Preface.protobuf: ProtobufConnectionHandler(node: node, client: client, logger: self.logger)
+            DqliteConnectionHandler(
+                node: node, client: client, identity: identity, isLegacy: word != Preface.dqlite, logger: self.logger)
+        case Preface.protobuf:
+            ProtobufConnectionHandler(node: node, client: client, identity: identity, logger: self.logger)
         default: nil
         }
     }

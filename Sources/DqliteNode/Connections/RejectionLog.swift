@@ -1,9 +1,7 @@
 import Logging
 import NIOCore
-import Synchronization
 
-/// Logs why the node rejects connections and requests. Each reason appears at most once in ``interval``, so
-/// that clients cannot flood the log.
+/// Logs why the node rejects connections and requests, at the rate that ``LogRate`` allows.
 final class RejectionLog: Sendable {
     enum Reason: Hashable {
         /// The system could not accept a connection or set its options, or the application's initializer failed.
@@ -20,29 +18,16 @@ final class RejectionLog: Sendable {
         case expiring
     }
 
-    static let interval = TimeAmount.seconds(10)
-    /// The maximum number of reasons in one interval. Causes contain names from certificates, so they are not limited.
-    private static let maximumReasons = 16
-
     private let logger: Logger
-    /// When each reason was last logged, and how often it has occurred since then.
-    private let history = Mutex<[Reason: (logged: NIODeadline, omitted: Int)]>([:])
+    private let rate = LogRate<Reason>()
 
     init(logger: Logger) { self.logger = logger }
 
     func log(_ reason: Reason, now: NIODeadline, metadata: @autoclosure () -> Logger.Metadata) {
-        let count = self.history.withLock { history -> Int? in
-            if let last = history[reason], now < last.logged + Self.interval {
-                history[reason]?.omitted += 1
-                return nil
-            }
-            if case .tls = reason, history.count >= Self.maximumReasons {
-                history = history.filter { now < $0.value.logged + Self.interval }
-                if history.count >= Self.maximumReasons { return nil }
-            }
-            return (history.updateValue((now, 0), forKey: reason)?.omitted ?? 0) + 1
-        }
-        guard let count else { return }
+        var (kind, subject) = (reason, "")
+        // Causes contain names from certificates, so there can be any number of them.
+        if case .tls(let cause) = reason { (kind, subject) = (.tls(""), cause) }
+        guard let count = self.rate.admit(kind, about: subject, now: now) else { return }
         var metadata = metadata()
         metadata["dqlite.rejected"] = "\(count)"
         switch reason {

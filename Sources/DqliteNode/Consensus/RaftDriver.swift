@@ -59,6 +59,8 @@ package final class RaftDriver: Replicator {
     let freshness: Freshness
     /// Whether the node serves no clients, because its databases have never been compared with other copies (rule 45).
     let awaitsComparison = Atomic<Bool>(false)
+    /// Whether the node has learned that it was removed. It then cannot tell whether the cluster lacks a majority.
+    let isRemoved = Atomic<Bool>(false)
     #if PlantedDefects
         private let planted = Mutex<(defect: DriverDefect?, lastTick: MonotonicInstant?)>((nil, nil))
     #endif
@@ -313,6 +315,7 @@ package final class RaftDriver: Replicator {
         for stream in actions.droppedStreams { self.delegate.streamDropped(stream) }
         if let term = actions.abandonsSnapshotsBefore { self.delegate.abandonSnapshots(term) }
         for notice in actions.notices {
+            if case .noMajority = notice, self.isRemoved.load(ordering: .relaxed) { continue }
             self.logger.log(notice, self.transport)
             self.delegate.noticed(notice)
         }

@@ -23,7 +23,9 @@ final class ClusterLog: Sendable {
             var metadata: Logger.Metadata = ["dqlite.leader": "\(leader)", "dqlite.term": "\(new.term)"]
             // A node that joins hears from the leader before it knows the members.
             metadata["server.address"] = new.leaderServer.map { "\($0.address)" }
-            self.logger.info("The cluster has a new leader", metadata: metadata)
+            // A single node elects itself at each start, which is no news.
+            let isAlone = new.configuration.servers.map(\.id) == [leader] && new.role == .leader
+            self.logger.log(level: isAlone ? .info : .notice, "The cluster has a new leader", metadata: metadata)
         }
         // A follower logs no changes of the members, because it also receives old configurations when it catches up.
         if new.role == .leader, !old.configuration.servers.isEmpty {

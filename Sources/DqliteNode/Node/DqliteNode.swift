@@ -189,7 +189,7 @@ public final class DqliteNode: Service {
                         member.respond(done) { [self] in
                             await self?.report(countsFreePages: true).map { .success($0) } ?? .failure(.isStopping)
                         }
-                    }, upload: member.uploads.receive),
+                    }, upload: member.uploads.receive, removal: { member.removal.withLock { $0 } }),
                 security: self.configuration.security, metrics: metrics, logger: self.logger)
             clients.weight = self.configuration.weight
             self.clients.withLock { $0 = clients }
@@ -255,6 +255,7 @@ public final class DqliteNode: Service {
             Duty(name: "promise") { try await member.shortenPromise() },
             Duty(name: "security") { try await self.configuration.security?.watch(logger: self.logger) },
             Duty(name: "members") { try await member.watchMembers(listedIn: founders) },
+            Duty(name: "removal") { try await member.watchForRemoval(seeds: seeds) },
             Duty(name: "metrics") { try await self.publishFigures() },
             Duty(name: "version") { try await member.raiseVersionWhenDue() },
             Duty(name: "scan") { try await member.scanSlowly() },

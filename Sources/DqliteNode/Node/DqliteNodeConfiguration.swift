@@ -268,6 +268,9 @@ public struct DqliteNodeConfiguration: Sendable {
         /// How long a request may run before it fails with SQLITE_INTERRUPT (9). The time in which the client does not
         /// read the result does not count.
         public var maximumStatementDuration = Duration.seconds(600)
+        /// How long a request may run until the node logs its SQL. Waits for the write lock and for the client do not
+        /// count.
+        public var slowStatement = Duration.seconds(1)
         /// How long a transaction may be open before it is rolled back. Its next request then fails with
         /// SQLITE_ABORT_ROLLBACK (516). A writing statement in autocommit mode has the same limit.
         public var maximumTransactionDuration = Duration.seconds(600)

@@ -38,6 +38,8 @@ final class Member: Sendable {
     let snapshots = Snapshots()
     let repairs = DatabaseRepairs()
     let uploads: Uploads
+    /// The former cluster of this node, or `nil` unless the node has learned that it was removed.
+    let removal = Mutex<Removal?>(nil)
 
     /// Opens the log, and creates a cluster if the configuration says so. Blocks on disk I/O.
     ///
@@ -149,6 +151,10 @@ final class Member: Sendable {
         configuration.endTerm = { [weak driver = self.driver] in driver?.append(.endTerm($0)) }
         configuration.shortageOnOthers = { [weak self] in self?.shortageOnOthers(of: $0) }
         configuration.progressed = LargeWriteLog(logger: self.logger).progressed
+        configuration.sessionEvents = SessionLog(logger: self.logger).log
+        configuration.slowStatement = min(self.configuration.storage.slowStatement, .seconds(365 * 86_400))
+        // An ID from another member, or from before a restart, must not name a session of this engine.
+        configuration.sessionNumberBase = .random(in: (1 << 44)..<(15 << 44))
         #if PlantedDefects
             configuration.defects = PlantedDefect.current?.ofEngine ?? []
         #endif
@@ -185,8 +191,8 @@ final class Member: Sendable {
                 "Closed an old read snapshot to free memory",
                 metadata: ["dqlite.database": "\(database)", "dqlite.pages": "\(pages)"])
         case .overlayLost(let database, let reason):
-            self.logger.error(
-                "Discarded writes that were not replicated",
+            self.logger.log(
+                level: event.isChangeOfLeader ? .notice : .error, "Discarded writes that were not replicated",
                 metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
         case .failed(let error):
             self.state.fail(DqliteNodeError(.engine, "the storage has failed", error).message)

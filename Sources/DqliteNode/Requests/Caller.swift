@@ -13,6 +13,7 @@ package struct Caller: Sendable {
     var connection: ObjectIdentifier?
     /// The name in the client's certificate if the node's permissions apply to it. Otherwise, it may do everything.
     var client: String?
+    var identity = SessionClient()
     /// Continues requests that had to wait for the cluster.
     package let eventLoop: any EventLoop
 
@@ -30,6 +31,7 @@ package struct Caller: Sendable {
         try self.authorize(.open(OpenRequest(name: database)))
         let storage = try self.node.storage.openSession(
             database: database, encoding: self.encoding, isStateless: isStateless, connection: self.connection)
+        storage.identify(as: self.identity)
         return ClientSession(storage, database: database, caller: self, isStateless: isStateless)
     }
 
@@ -54,7 +56,12 @@ package struct Caller: Sendable {
                 return self.response(to: operation).map { [node] in $0.forClusterRequest(node.servers) }
             }
         }
-        return self.node.response(to: request).map { self.restricted($0) }
+        switch request {
+        case .listSessions: return self.listSessions()
+        case .endSession(let end): return self.endSession(end.number)
+        case .deleteDatabase(let delete): return self.deleteDatabase(delete.name)
+        default: return self.node.response(to: request).map { self.restricted($0) }
+        }
     }
 
     /// Responds to a request that needs no session with a single message. May call `completion` before returning.

@@ -37,7 +37,9 @@ package final class ClientSession: Sendable {
 
     /// Whether the engine has closed the session, to stop, to install a snapshot, or to repair its database. Close the
     /// connection then, because only a new one can open the new databases.
-    package var isOver: Bool { self.storage.isOver }
+    package var isOver: Bool { self.storage.isOver && !self.isEnded }
+    /// Whether an administrator has ended the session. All further requests fail, but other sessions continue.
+    var isEnded: Bool { self.storage.isEnded }
     var wantsWriteLock: Bool { self.storage.wantsWriteLock }
 
     /// Runs a request, which reports to `sink`, possibly before this method returns.
@@ -55,7 +57,10 @@ package final class ClientSession: Sendable {
         let context = checked
         // go-dqlite releases its statements even after the node has lost its leadership.
         if kind != .finalize || self.caller.encoding != .dqlite { try self.caller.admit(context) }
-        guard !self.isOver else { throw self.storage.damage ?? .isReceiving }
+        guard !self.storage.isOver else {
+            if self.isEnded { throw .sessionIsEnded(inTransaction: context.requiresTransaction) }
+            throw self.storage.damage ?? .isReceiving
+        }
         if self.mayHaveToWait(context) {
             let isFresh = self.confirmFreshness(for: context, sink: sink) { [storage] in
                 storage.run(kind, revision: revision, request: RequestBody(buffer: body), context: context, sink: sink)

@@ -22,6 +22,13 @@ package struct SlotSessions<Sink: SessionSink>: Sendable {
     /// The sink of a slot, or `nil` if it has no session.
     package subscript(slot: Slot) -> Sink? { self.sinks[slot] }
 
+    /// Returns `true` if a connection is of no use anymore after a request has failed in a slot.
+    func isSpent(after slot: Slot) -> Bool {
+        guard let session = self.sinks[slot]?.session else { return false }
+        guard case .session = slot, self.sinks.count == 1 else { return session.isOver }
+        return session.isOver || session.isEnded
+    }
+
     /// Returns the sink for a statement, and opens a session if the slot has none for its database. Run the
     /// statement next.
     package mutating func sink(

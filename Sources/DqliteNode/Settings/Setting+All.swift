@@ -167,6 +167,9 @@ extension Setting {
             property: "storage.maximumStatementDuration",
             help: "The time after which a running request is interrupted."),
         Setting(
+            "slow-statement", .positiveDuration, \.node.storage.slowStatement, property: "storage.slowStatement",
+            help: "The time after which a running statement appears in the log."),
+        Setting(
             "maximum-transaction-duration", .positiveDuration, \.node.storage.maximumTransactionDuration,
             property: "storage.maximumTransactionDuration",
             help: "The time after which an open transaction is rolled back."),

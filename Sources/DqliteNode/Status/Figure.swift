@@ -10,7 +10,7 @@ struct Figure: Sendable {
     let samples: @Sendable (NodeReport) -> [Sample]
 
     /// Defines a figure about the node. It is absent while `value` returns `nil`.
-    private init(label: String, _ help: String, value: @escaping @Sendable (NodeReport) -> Double?) {
+    init(label: String, _ help: String, value: @escaping @Sendable (NodeReport) -> Double?) {
         (self.label, self.help) = (label, help)
         self.samples = { report in value(report).map { [(nil, $0)] } ?? [] }
     }
@@ -27,6 +27,9 @@ struct Figure: Sendable {
         Figure(
             label: "dqlite_node_has_problem", "1 if the node's data is damaged or outdated, or its log cannot grow",
             value: { $0.problem.isEmpty ? 0 : 1 }),
+        Figure(
+            label: "dqlite_node_removed", "1 if the node knows that it was removed from the cluster",
+            value: { $0.removed ? 1 : 0 }),
         Figure(label: "dqlite_node_term", "The term, which each election raises", value: { Double($0.term) }),
         Figure(label: "dqlite_node_commit_index", "The last committed entry", value: { Double($0.commitIndex) }),
         Figure(label: "dqlite_node_applied_index", "The last applied entry", value: { Double($0.appliedIndex) }),
@@ -84,7 +87,7 @@ extension DqliteNode {
         while true {
             var ended = gauges
             if let report = await self.report() {
-                for figure in Figure.all {
+                for figure in Figure.all + (await self.figuresOfSessions()) {
                     for (member, value) in figure.samples(report) {
                         let key = [figure.label, member]
                         let dimensions = member.map { [("member", $0)] } ?? []

@@ -77,7 +77,7 @@ final class HTTPServer: Sendable {
         case "/metrics":
             guard let metrics = self.node.clients.withLock({ $0 })?.metrics, let report = await self.node.report()
             else { return notRunning }
-            return (.ok, PrometheusText(report, metrics).text)
+            return (.ok, PrometheusText(report, metrics, sessions: await self.node.figuresOfSessions()).text)
         default: return (.notFound, "this node serves /livez, /readyz, and /metrics\n")
         }
     }

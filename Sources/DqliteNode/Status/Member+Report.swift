@@ -31,6 +31,7 @@ extension Member {
         let partial = try await self.reportOfRaft()
         return try await DqliteNode.blocking {
             var report = partial
+            if !report.serving { self.removal.withLock { $0 }?.describe(in: &report) }
             if report.problem.isEmpty { report.problem = self.engines.engine?.damage.values.min() ?? "" }
             if report.problem.isEmpty, self.directory.isRepairing { report.problem = "it is replacing damaged files" }
             if report.problem.isEmpty, let name = self.engines.engine?.failingCheckpoint {
@@ -52,6 +53,7 @@ extension Member {
 
     /// Returns why this node is not a member that has current data, or `nil` if it is one. Takes up to a second.
     func obstacleToReadiness() async -> String? {
+        if self.removal.withLock({ $0 != nil }) { return "this node was removed from the cluster" }
         guard self.isMember, let own = self.driver.view.configuration[self.id] else {
             return "this node is not a member of a cluster"
         }

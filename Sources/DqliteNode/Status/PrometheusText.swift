@@ -5,8 +5,8 @@ import Synchronization
 struct PrometheusText {
     private(set) var text = ""
 
-    init(_ report: NodeReport, _ metrics: NodeMetrics) {
-        for figure in Figure.all {
+    init(_ report: NodeReport, _ metrics: NodeMetrics, sessions: [Figure] = []) {
+        for figure in Figure.all + sessions {
             self.begin(figure.label, "gauge", figure.help)
             for (member, value) in figure.samples(report) {
                 self.add(figure.label, member.map { [("member", $0)] } ?? [], value)

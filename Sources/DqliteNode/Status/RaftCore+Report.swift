@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteProtocol
 import DqliteRaft
 
@@ -36,8 +37,4 @@ extension RaftCore {
         let known = [peer.acknowledged.map { now - $0 }, slow].compactMap(\.self).min()
         return known ?? self.firstAttempt[peer.id].map { now - $0 } ?? .zero
     }
-}
-
-extension Duration {
-    var wholeMilliseconds: UInt64 { UInt64(max(0, self / .milliseconds(1))) }
 }

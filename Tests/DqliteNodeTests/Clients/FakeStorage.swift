@@ -31,6 +31,9 @@ final class FakeStorage: Storage {
         completion(self.dump.withLock { $0 }.map { $0 })
     }
 
+    func sessionReports(withStatements _: Bool) -> [SessionReport] { [] }
+    func endSession(_: UInt64, completion _: @escaping @Sendable () -> Void) -> SessionReport? { nil }
+
     func beginWriteSession() -> UInt64? { nil }
 
     func databaseNames() -> [String] { [] }

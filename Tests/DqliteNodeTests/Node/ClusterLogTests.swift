@@ -35,7 +35,7 @@ import Testing
         ]
         #expect(
             self.messages(views, after: members) == [
-                "info: The cluster has a new leader a:1", "info: The cluster has a new leader b:1",
+                "notice: The cluster has a new leader a:1", "notice: The cluster has a new leader b:1",
             ])
     }
 

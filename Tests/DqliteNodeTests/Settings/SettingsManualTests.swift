@@ -39,7 +39,7 @@ import Testing
         var labels: Set<Substring> = []
         for file in try FileManager.default.subpathsOfDirectory(atPath: sources) where file.hasSuffix(".swift") {
             let text = try String(contentsOfFile: sources + "/" + file, encoding: .utf8)
-            guard text.contains("import Metrics") else { continue }
+            guard text.contains("import Metrics") || text.contains("Figure(") else { continue }
             labels.formUnion(text.matches(of: /label: "(dqlite_\w+)"/).map(\.1))
         }
         let page = try String(contentsOf: Self.root.appending(path: "docs/monitoring.md"), encoding: .utf8)

@@ -15,6 +15,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     private let node: NodeState
     /// See ``Caller/client``.
     private let client: String?
+    private let identity: SessionClient
     private let logger: Logger
     /// Whether the connection began with ``Preface/dqliteLegacy``. If so, the response to Leader has an older form.
     private let isLegacy: Bool
@@ -32,9 +33,10 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     private var readIsHeld = false
     private var needsFlush = false
 
-    init(node: NodeState, client: String?, isLegacy: Bool, logger: Logger) {
+    init(node: NodeState, client: String?, identity: SessionClient, isLegacy: Bool, logger: Logger) {
         self.node = node
         self.client = client
+        self.identity = identity
         self.logger = logger
         self.isLegacy = isLegacy
         self.budget = ResultBudget(limit: node.limits.pendingBytesPerConnection)
@@ -178,7 +180,9 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     }
 
     private func caller(_ context: ChannelHandlerContext) -> Caller {
-        Caller(node: self.node, encoding: .dqlite, client: self.client, eventLoop: context.eventLoop)
+        Caller(
+            node: self.node, encoding: .dqlite, client: self.client, identity: self.identity,
+            eventLoop: context.eventLoop)
     }
 
     private func runStatement(_ kind: RequestKind, _ frame: DqliteFrame, context: ChannelHandlerContext) {
@@ -195,7 +199,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
             if isDone { self.finish(with: self.response, isFailure: false, context: context) }
         } catch {
             self.fail(error, context: context)
-            if error == .isReceiving { self.close(context: context) }
+            if error == .isReceiving || self.database?.session.isEnded == true { self.close(context: context) }
         }
     }
 

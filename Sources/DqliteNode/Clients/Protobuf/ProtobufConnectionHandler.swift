@@ -19,6 +19,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private let node: NodeState
     /// See ``Caller/client``.
     private let client: String?
+    private let identity: SessionClient
     private let logger: Logger
     private let budget: ResultBudget
     private var machine: Machine
@@ -40,9 +41,10 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private var needsFlush = false
     private var isFlushScheduled = false
 
-    init(node: NodeState, client: String?, logger: Logger) {
+    init(node: NodeState, client: String?, identity: SessionClient, logger: Logger) {
         self.node = node
         self.client = client
+        self.identity = identity
         self.logger = logger
         self.budget = ResultBudget(limit: node.limits.pendingBytesPerConnection)
         self.machine = Machine(limits: node.limits)
@@ -52,7 +54,8 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         let caller = Caller(
-            node: self.node, connection: ObjectIdentifier(self), client: self.client, eventLoop: context.eventLoop)
+            node: self.node, connection: ObjectIdentifier(self), client: self.client, identity: self.identity,
+            eventLoop: context.eventLoop)
         (self.context, self.caller, self.sessions) = (context, caller, SlotSessions(caller: caller))
     }
 
@@ -226,9 +229,9 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             context.write(NIOAny(self.response), promise: nil)
             self.finished(job, in: slot, isFailure: false)
         } catch {
-            let isOver = self.sessions?[slot]?.session.isOver == true
+            let isSpent = self.sessions?.isSpent(after: slot) == true
             self.finish(slot, with: error.response)
-            if isOver { self.close() }
+            if isSpent { self.close() }
         }
     }
 
@@ -447,9 +450,10 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             self.silence.noteSignOfLife()
             return self.scheduleSilenceCheck()
         }
-        self.logger.warning(
-            "Rolled back the transactions of a client that has stopped responding",
-            metadata: ["client.address": "\(context.remoteAddress?.description ?? "")"])
+        let databases = Set(self.silence.sessions.compactMap { self.sessions?[.session($0)]?.session.database })
+        var metadata = self.identity.metadata(as: "client")
+        metadata["dqlite.database"] = "\(databases.sorted().joined(separator: ",").replacingControls(with: "?"))"
+        self.logger.warning("Rolled back the transactions of a client that has stopped responding", metadata: metadata)
         self.abandon()
         context.close(promise: nil)
     }

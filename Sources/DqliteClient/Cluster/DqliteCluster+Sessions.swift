@@ -1,0 +1,91 @@
+import DqliteProtocol
+import Synchronization
+
+/// The sessions of all clients. These calls need no leader, but they need the right to administer.
+extension DqliteCluster {
+    /// Asks all members for their sessions. The result says which members are down, or too old to list them.
+    ///
+    /// - Throws: The errors of ``status()``, or the error of a member that denies the request if no other one responds.
+    public func sessions() async throws(DqliteError) -> DqliteSessionList {
+        let answers = try await self.askMembers(ListSessionsRequest(), .defaults)
+        var list = DqliteSessionList()
+        var reports: [(report: SessionReport, member: String)] = []
+        for (address, result) in answers {
+            switch result {
+            case .success(let response):
+                list.members.append(.init(address: address, omitted: Int(clamping: response.omitted)))
+                reports += response.sessions.map { ($0, address) }
+            case .failure(let error): list.members.append(.init(address: address, problem: Self.problem(error)))
+            }
+        }
+        list.sessions = reports.sorted { $0.report.precedes($1.report) }.map { .init($0.report, on: $0.member) }
+        return list
+    }
+
+    /// Ends a session on any member, and waits until it has released its write lock.
+    ///
+    /// The member interrupts the session's statement, and rolls back its transaction. A commit that has begun ends as
+    /// usual. `docs/monitoring.md` says what the client of the session sees.
+    ///
+    /// - Parameter id: The ``DqliteSessionList/Session/id`` of the session.
+    /// - Returns: `false` if all members have responded, and none has the session, because it has already ended.
+    /// - Throws: ``DqliteError/Code-swift.struct/invalidConfiguration`` if the text is no ID, or
+    ///   ``DqliteError/Code-swift.struct/connectFailed`` if only a member that has not responded can have the session.
+    @discardableResult
+    public func endSession(_ id: String) async throws(DqliteError) -> Bool {
+        guard let number = UInt64(id, radix: 16) else {
+            throw DqliteError(.invalidConfiguration, message: "\(id.debugDescription) is not the ID of a session")
+        }
+        var doubts = ""
+        // Each engine numbers its sessions from another random start, so only one member knows the number.
+        let request = EndSessionRequest(number: number)
+        for (address, result) in try await self.askMembers(request, DqliteCallOptions(timeout: .seconds(10))) {
+            guard case .failure(let error) = result else { return true }
+            if error.server?.extendedResultCode == FailureCode.notFound || error.cause == .unknownRequest { continue }
+            doubts += "\n  \(address): \(Self.problem(error))"
+        }
+        guard doubts.isEmpty else {
+            throw DqliteError(.connectFailed, message: "no member that has responded has the session \(id)" + doubts)
+        }
+        return false
+    }
+
+    /// Sends a request to all members at the same time, and returns the results in the order of the members.
+    private func askMembers<Message: AnyRequestWithResponse>(
+        _ message: Message, _ options: DqliteCallOptions
+    ) async throws(DqliteError) -> [(address: String, result: Result<Message.Response, DqliteError>)] {
+        let status = try await self.status()
+        let answers = Answers<Message.Response>()
+        await withDiscardingTaskGroup { group in
+            for member in status.members where member.health != .down {
+                // The caller may have reached the leader through a forwarded port.
+                let forwarded = member.id == status.leader ? status.leaderAddress : nil
+                guard let address = forwarded ?? DqliteAddress(member.address) else { continue }
+                group.addTask {
+                    let result = await Result.of { () throws(DqliteError) in
+                        try await self.withConnection(to: address) { connection throws(DqliteError) in
+                            try await connection.ask(message, options)
+                        }
+                    }
+                    answers.results.withLock { $0[member.id] = result }
+                }
+            }
+        }
+        if Task.isCancelled { throw DqliteError(.cancelled) }
+        let results = answers.results.withLock { $0 }
+        let errors = results.values.compactMap { if case .failure(let error) = $0 { error } else { nil } }
+        if errors.count == results.count, let denial = errors.first(where: \.isDenied) { throw denial }
+        return status.members.map { member in
+            (member.address, results[member.id] ?? .failure(DqliteError(.noLeader, message: member.problem)))
+        }
+    }
+
+    private static func problem(_ error: DqliteError) -> String {
+        error.cause == .unknownRequest ? "it runs an older program" : self.reason(for: error)
+    }
+}
+
+/// The results of the members by their IDs. Swift 6.3.1 crashes in optimized builds if tasks return such tuples.
+private final class Answers<Response: Sendable>: Sendable {
+    let results = Mutex<[UInt64: Result<Response, DqliteError>]>([:])
+}

@@ -1,0 +1,21 @@
+package import DqliteProtocol
+
+/// The client of a session, as operators see it.
+package struct SessionClient: Hashable, Sendable {
+    /// The name in the client's certificate, or empty.
+    package var name: String
+    /// The address from which the client has connected, or empty if it is in the node's own process.
+    package var address: String
+
+    package init(name: String = "", address: String = "") { (self.name, self.address) = (name, address) }
+}
+
+/// An event of a session that an operator may want to know about.
+package enum SessionEvent: Sendable {
+    /// The statement of the session is still running after ``EngineConfiguration/slowStatement``.
+    case slow(SessionReport)
+    /// The engine ends a statement or a transaction at one of its limits. The reason contains no SQL.
+    case limit(SessionReport, reason: String)
+    /// A session has given up waiting for the write lock.
+    case lockTimeout(holder: SessionReport, waiter: SessionReport)
+}

@@ -1,0 +1,36 @@
+internal import DqliteProtocol
+
+/// Tells operators what the session does, and what the engine does to it.
+extension StatementRunner {
+    /// Records the statement that an operation runs next. Call this only while no other thread runs a slice.
+    func noteStatement(of execution: Execution) {
+        if let replacement = execution.replacement {
+            var text = if case .nothing = replacement { "-- deletion of the database" } else { "-- import of a file" }
+            text.withUTF8 { self.statementText.set(UnsafeRawBufferPointer($0)) }
+        } else if let sql = execution.script.sql {
+            self.statementText.set(UnsafeRawBufferPointer(rebasing: sql[execution.script.offset...]))
+        } else {
+            self.registry[execution.script.statementID]?.sql.withUnsafeBytes { self.statementText.set($0) }
+        }
+    }
+
+    /// Reports a stop that an operator may want to know about. Call this before releasing the write lock.
+    func reportStop(_ reason: StopReason) {
+        if reason.isLimit { return self.database.reportLimit(EngineError(reason).message, of: self.number) }
+        guard case .awaitsWriteLock? = self.execution?.stage else { return }
+        switch reason {
+        case .writeTimeout, .timedOut: self.database.reportLockTimeout(of: self.number, ifHeldFor: .zero)
+        // Clients also enforce their timeouts by interrupting their requests.
+        case .interrupted:
+            guard let slow = self.configuration.slowStatement else { return }
+            self.database.reportLockTimeout(of: self.number, ifHeldFor: slow)
+        default: break
+        }
+    }
+
+    /// Reports that the current statement has failed at a limit, and returns the message for its client.
+    func reportingLimit(_ message: String) -> String {
+        self.database.reportLimit(message, of: self.number)
+        return message
+    }
+}
