@@ -34,7 +34,9 @@ let package = Package(
     traits: [
         .default(enabledTraits: ["TLS"]),
         .trait(name: "TLS", description: "Encrypts connections. Without it, programs do not build or link BoringSSL."),
-        .trait(name: "S3", description: "Stores continuous backups in S3. It adds async-http-client and swift-crypto."),
+        .trait(
+            name: "S3", description: "Stores continuous backups in S3. It adds async-http-client and swift-crypto.",
+            enabledTraits: ["TLS"]),
         .trait(
             name: "PlantedDefects",
             description: "Compiles in defects that the project's own tests must detect. Never enable it elsewhere."),
@@ -128,6 +130,7 @@ let package = Package(
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: withS3),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
             swiftSettings: settings),
@@ -268,7 +271,9 @@ let package = Package(
             path: "Generator/DqliteQueriesPlugin"),
 
         // Test programs that run nodes in separate processes.
-        .target(name: "NodeProcess", dependencies: ["CSQLite"], path: "Tests/NodeProcess", swiftSettings: settings),
+        .target(
+            name: "NodeProcess", dependencies: ["CSQLite", "TestSupport"], path: "Tests/NodeProcess",
+            swiftSettings: settings),
         .executableTarget(
             name: "crash-test",
             dependencies: [
@@ -282,7 +287,7 @@ let package = Package(
         .executableTarget(
             name: "torture",
             dependencies: [
-                "Dqlite", "DqliteFraming", "DqliteProtocol", "DqliteRaft", "NodeProcess", "TestSupport",
+                "Dqlite", "DqliteFraming", "DqliteNode", "DqliteProtocol", "DqliteRaft", "NodeProcess", "TestSupport",
                 "TortureChecks",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),

@@ -8,6 +8,9 @@ enum Implementation: String, CaseIterable, ExpressibleByArgument, Sendable {
     case ours
     /// Our program with the certificates in the folder `tls` beside its data directory.
     case encrypted
+    /// This project, with a continuous backup to a directory. It stores ten times as many rounds as by default, so that
+    /// a measurement of a few seconds pays for its own.
+    case backedUp
     /// C dqlite, as packaged by Debian.
     case c
     /// An earlier release of this project, whose program is named by the variable RELEASED_DQLITE.
@@ -15,7 +18,7 @@ enum Implementation: String, CaseIterable, ExpressibleByArgument, Sendable {
 
     var executable: URL {
         switch self {
-        case .ours, .encrypted: ServerProcess.binaries.appending(path: "dqlite")
+        case .ours, .encrypted, .backedUp: ServerProcess.binaries.appending(path: "dqlite")
         case .c: ServerProcess.binaries.appending(path: "c-dqlite-node")
         case .release: URL(filePath: ProcessInfo.processInfo.environment["RELEASED_DQLITE"] ?? "dqlite")
         }
@@ -34,6 +37,10 @@ enum Implementation: String, CaseIterable, ExpressibleByArgument, Sendable {
                 + ["--tls-certificate", tls.certificate, "--tls-key", tls.key, "--tls-ca", tls.ca]
                 // The benchmark's requests about the members use plain text.
                 + ["--tls-mode", "use"]
+        case .backedUp:
+            let backup = directory.deletingLastPathComponent().appending(path: "backup").path(percentEncoded: false)
+            return Self.ours.arguments(id: id, address: address, directory: directory, first: first)
+                + ["--backup-to", backup, "--backup-to-interval", "1s"]
         case .c: return ["\(id)", address, path]
         }
     }

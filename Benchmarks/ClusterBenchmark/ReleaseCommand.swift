@@ -20,6 +20,12 @@ struct ReleaseCommand: AsyncParsableCommand {
     @Option(parsing: .upToNextOption, help: "Numbers of clients.") var clients = [1, 16]
     @Flag(help: "Measure only inserts.") var insertsOnly = false
     @Flag(help: "Compare inserts and selects with and without TLS instead, both with today's program.") var tls = false
+    @Flag(help: "Compare them with and without a continuous backup instead.") var backup = false
+
+    private var sides: [(title: String, implementation: Implementation)] {
+        if self.tls { return [("TLS", .encrypted), ("plain", .ours)] }
+        return self.backup ? [("backup", .backedUp), ("none", .ours)] : [("today", .ours), ("release", .release)]
+    }
 
     func run() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -27,14 +33,14 @@ struct ReleaseCommand: AsyncParsableCommand {
         defer { try? FileManager.default.removeItem(at: directory) }
         Cleanup.shared.handleSignals(removing: directory)
         printLine(Machine.description(of: directory) + ", " + Machine.date)
-        let (first, second) = self.tls ? ("TLS", "plain") : ("today", "release")
+        let (first, second) = (self.sides[0].title, self.sides[1].title)
         var table = Table([
             .init(title: "measurement", width: 44, isLeft: true), .init(title: first, width: 9),
             .init(title: second, width: 9), .init(title: "\(first) / \(second)", width: 15),
         ])
         table.showTitles()
         try await self.withClusters(of: 3, in: directory, group) { try await self.compareLoad($0, group, &table) }
-        if !self.tls, !self.insertsOnly, self.megabytes > 0 {
+        if !self.tls, !self.backup, !self.insertsOnly, self.megabytes > 0 {
             try await self.withClusters(of: 1, in: directory, group) { try await self.compareLargeDatabase($0, &table) }
         }
         try await group.shutdownGracefully()
@@ -47,7 +53,7 @@ struct ReleaseCommand: AsyncParsableCommand {
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         var clusters: [Cluster] = []
         defer { for cluster in clusters { cluster.stop() } }
-        for implementation in self.tls ? [Implementation.encrypted, .ours] : [.ours, .release] {
+        for (_, implementation) in self.sides {
             clusters.append(try await Cluster.start(implementation, nodes: nodes, in: folder, group: group))
         }
         try await body(clusters)

@@ -8,7 +8,7 @@
 struct rp_copy {
     rp_database *database;
     rp_snapshot snapshot;
-    uint32_t nPage;
+    rp_copy_state state;
     uint32_t count;
     struct copied_page {
         uint32_t pgno;
@@ -33,7 +33,12 @@ int rp_copy_begin(rp_database *database, rp_copy **out) {
     pthread_mutex_lock(&database->apply);
     WalIndexHdr header = rp_wal_index_header(&view->index);
     uint32_t nBackfill = rp_wal_index_nBackfill(&view->index);
-    copy->nPage = header.nPage;
+    copy->state = (rp_copy_state){
+        .index = database->applied_index,
+        .digest = database->checksums.digest,
+        .pages = header.nPage,
+        .is_blank = database->checksums.is_blank,
+    };
     copy->count = header.mxFrame - nBackfill;
     copy->pages = malloc((size_t)(copy->count + 1) * sizeof *copy->pages);
     if (copy->pages != NULL) {
@@ -56,7 +61,11 @@ int rp_copy_begin(rp_database *database, rp_copy **out) {
 }
 
 uint32_t rp_copy_page_count(const rp_copy *copy) {
-    return copy->nPage;
+    return copy->state.pages;
+}
+
+rp_copy_state rp_copy_get_state(const rp_copy *copy) {
+    return copy->state;
 }
 
 // Returns the newest frame of a page, or NULL if the page is only in the file.

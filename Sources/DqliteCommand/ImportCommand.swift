@@ -15,7 +15,9 @@ struct ImportCommand: AsyncParsableCommand {
             the node, or a service that contains it. Nodes that join it receive the data. To import several databases, \
             run this command for each of them before you start the node.
 
-            The database is checked first, and no file is created next to it. If the command fails, nothing changes.
+            With --all, imports the databases of a scheduled backup or of "dqlite restore --all", one after the other.
+
+            The database is checked first, and no file is created next to it. If its import fails, nothing changes.
             """)
 
     @OptionGroup var cluster: ClusterFlags<OptionalMembers>
@@ -26,31 +28,52 @@ struct ImportCommand: AsyncParsableCommand {
     @Option(help: "The directory for a new node's data. It must not exist, or contain only imported databases.")
     var dataDir: String?
 
+    @Option(help: ArgumentHelp("Import all databases of a backup.", valueName: "folder"), completion: .directory)
+    var all: String?
+
     @Argument(help: "The name of the database.")
-    var name: String
+    var name: String?
 
     @Argument(help: "The SQLite database to import, which does not change.", completion: .file())
-    var file: String
+    var file: String?
 
     func validate() throws {
         guard self.cluster.isAlternative(to: self.dataDir) else {
             throw ValidationError("Specify either --members for a running cluster, or --data-dir for a new node.")
         }
         if self.replace, self.dataDir != nil { throw ValidationError("--replace needs --members.") }
+        guard self.all == nil ? self.file != nil : self.name == nil else {
+            throw ValidationError("Specify either the name of a database and its file, or --all.")
+        }
     }
 
     func run() async throws {
-        if let directory = self.dataDir { return try await self.createNode(in: directory) }
-        try await cancelingOnSignals { [self] in try await self.send() }
+        if let name, let file { return try await self.add(name, from: file) }
+        let databases = try BackupFolder.databases(in: self.all ?? "")
+        for (done, database) in databases.enumerated() {
+            do {
+                try await self.add(database.name, from: database.path)
+            } catch {
+                StandardStreams.report(
+                    "Imported \(done) of \(databases.count) databases, and stopped at \(Terminal.safe(database.name)). "
+                        + "To continue, remove the imported ones from databases.txt.")
+                throw error
+            }
+        }
     }
 
-    private func send() async throws {
+    private func add(_ name: String, from file: String) async throws {
+        if let directory = self.dataDir { return try await self.createNode(in: directory, with: name, from: file) }
+        try await cancelingOnSignals { [self] in try await self.send(name, from: file) }
+    }
+
+    private func send(_ name: String, from file: String) async throws {
         let line = ProgressLine("Finding the leader")
         do {
             defer { line.end() }
             try await self.cluster.withLeader { leader throws(DqliteError) in
                 try await leader.importDatabase(
-                    self.name, from: self.file, replacing: self.replace, timeout: .seconds(86_400)
+                    name, from: file, replacing: self.replace, timeout: .seconds(86_400)
                 ) { done, total in
                     guard done < total else { return line.work.report("Checking and replicating the database") }
                     line.work.report("Sending the database", done: done, of: total)
@@ -60,10 +83,10 @@ struct ImportCommand: AsyncParsableCommand {
             try show("The import was interrupted, but may or may not be committed.\n")
             throw CancellationError()
         }
-        try show("The database \(Terminal.safe(self.name)) is imported.\n")
+        try show("The database \(Terminal.safe(name)) is imported.\n")
     }
 
-    private func createNode(in directory: String) async throws {
+    private func createNode(in directory: String, with name: String, from file: String) async throws {
         // The node gets its address when it starts. Until then, no node can be reached at port 0.
         let node = DqliteNode(
             configuration: DqliteNodeConfiguration(
@@ -71,7 +94,8 @@ struct ImportCommand: AsyncParsableCommand {
             logger: Logger(label: "dqlite"))
         let line = ProgressLine("Opening the database")
         defer { line.end() }
-        try await cancelingOnSignals { [name, file] in try await node.importDatabase(name, from: file, work: line.work)
+        try await cancelingOnSignals {
+            try await node.importDatabase(name, from: file, work: line.work)
         }
     }
 }

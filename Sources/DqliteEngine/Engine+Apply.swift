@@ -27,7 +27,10 @@ extension Engine {
     /// - Throws: SQLITE_MISUSE (21) if the caller has broken the order of entries and leadership changes.
     package func attempt(_ entry: Entry) throws(EngineError) -> Obstacle? {
         guard entry.kind == .command else {
-            if entry.kind == .barrier { for database in self.openDatabases { database.discardParts() } }
+            if entry.kind == .barrier {
+                for database in self.openDatabases { database.discardParts() }
+                self.parts.changes?.began(entry.term, at: entry.index)
+            }
             self.skip(entry.index)
             return nil
         }

@@ -11,6 +11,7 @@ extension Engine {
         self.parts.writeSessions.withLock { $0 = WriteSessions(term: term, count: self.configuration.sessionsPerTerm) }
         let databases = self.state.withLock { state in
             state.term = term
+            self.parts.changes?.began(term, at: state.appliedIndex)
             self.parts.damaged.isLeader.store(true, ordering: .relaxed)
             return state.databasesByName
         }

@@ -131,7 +131,8 @@ public final class Engine: Sendable {
             receipts: ReceiptStore(limit: configuration.maximumReceiptMemory),
             space: SpaceLedger(
                 freeSpace: { [directory = self.directory] in configuration.freeSpace(directory) },
-                now: { [clock = self.clock] in clock.now }), events: events)
+                now: { [clock = self.clock] in clock.now }),
+            changes: configuration.recordsChanges ? ChangeRecords() : nil, events: events)
         self.state = Mutex(State(lastSession: configuration.sessionNumberBase, checkpoints: checkpoints))
         self.recoveryTarget = checkpoints.values.reduce(.zero) { $1.intent > $1.done ? max($0, $1.intent) : $0 }
         guard self.pool.start(), self.lanePool.start(), self.checkpointPool.start(), self.clock.start() else {
@@ -316,6 +317,7 @@ public final class Engine: Sendable {
         // The thread that has applied the deletion may still be using the database, and does not call this method.
         guard Self.closeIfComplete(key, &state) else { return database.retryRemoval() }
         unlink(database.path)
+        self.parts.changes?.forget(key)
         if let path = database.checksumPath { unlink(path) }
         self.parts.replicator.removed(database.name)
     }
@@ -392,6 +394,7 @@ public final class Engine: Sendable {
             !entry.database.exists, entry.database.close()
         else { return }
         state.databases[key] = nil
+        entry.database.parts.changes?.forget(key)
     }
 
     private func sessionClosed(_ session: EngineSession) {

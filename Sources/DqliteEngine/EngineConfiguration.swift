@@ -122,6 +122,8 @@ public struct EngineConfiguration: Sendable {
     /// The directory in which the checksums of each database's pages are cached. If `nil`, the engine reads a whole
     /// file whenever it opens it.
     package var checksumDirectory: String?
+    /// Whether the engine remembers which entry has last changed each page, for a continuous backup.
+    package var recordsChanges = false
     /// Returns whether another node can take over if a file is damaged. It must not block or call the engine.
     package var hasOtherCopies: @Sendable () -> Bool = { false }
 

@@ -24,7 +24,7 @@ import Testing
         "DqliteNode": [
             "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
             "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOHTTP1", "NIOPosix",
-            "ServiceLifecycle",
+            "ServiceLifecycle", "AsyncHTTPClient", "Crypto", "NIOSSL",
         ],
         "DqliteValues": ["DqliteProtocol", "DqliteWire", "Foundation", "FoundationEssentials", "NIOCore"],
         "DqliteClient": [

@@ -58,7 +58,7 @@ import Testing
             .filter { try Repository.text(of: "Sources/" + $0).contains(systemTime) }
         #expect(
             files.sorted() == [
-                "DqliteCertificates/Authority.swift", "DqliteNode/Backups/BackupName.swift",
+                "DqliteCertificates/Authority.swift", "DqliteNode/Backups/DqliteBackupTime.swift",
                 "DqliteNode/Node/Member.swift", "DqliteTransport/TLS/TLSCertificate.swift",
             ])
     }

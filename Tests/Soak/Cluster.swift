@@ -20,6 +20,7 @@ struct Cluster: Sendable {
         }
     }
 
+    let program: String
     let directory: String
     /// The size up to which the log of a node may grow, in bytes.
     let maximumLogSize: Int
@@ -27,6 +28,9 @@ struct Cluster: Sendable {
 
     /// The directory in which the nodes save their scheduled backups.
     var backupDirectory: String { self.directory + "/backups" }
+    var continuousBackup: String { self.directory + "/continuous" }
+    /// The retention of the continuous backup, in seconds.
+    static let retention = 30
 
     private static let smallBounds = [
         "--checkpoint-pages", "256", "--checkpoint-idle-limit", "2s", "--soft-memory-limit", "4MiB",
@@ -40,7 +44,7 @@ struct Cluster: Sendable {
     static func withCluster(
         program: String, in directory: String, smallBounds: Bool, _ body: (Cluster) async throws -> Void
     ) async throws {
-        var cluster = Cluster(directory: directory, maximumLogSize: smallBounds ? 128 << 20 : 1 << 30)
+        var cluster = Cluster(program: program, directory: directory, maximumLogSize: smallBounds ? 128 << 20 : 1 << 30)
         defer { for node in cluster.nodes { node.process.signal(SIGKILL) } }
         let addresses = (0..<3).map { _ in DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned()) }
         for (index, address) in addresses.enumerated() {
@@ -49,6 +53,7 @@ struct Cluster: Sendable {
                 "node", "--id", "\(index + 1)", "--address", "\(address)", "--data-dir", data,
                 "--members", addresses.map(\.description).joined(separator: ","),
                 "--backup-dir", cluster.backupDirectory, "--backup-interval", "20s", "--backup-count", "2",
+                "--backup-to", cluster.continuousBackup, "--backup-retention", "\(Self.retention)s",
             ]
             let log = data + ".log"
             let command = smallBounds ? [Self.fewHeaps, program] + arguments + Self.smallBounds : [program] + arguments

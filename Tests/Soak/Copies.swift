@@ -54,6 +54,38 @@ struct Copies {
         }
     }
 
+    /// Checks that the continuous backup has the final data and an intact oldest moment, and that it has not kept
+    /// growing. Call this after the nodes have stopped.
+    func checkContinuousBackup() async throws {
+        let cluster = self.run.cluster
+        func restore(_ arguments: [String]) async throws -> String {
+            let output = cluster.directory + "/restore.log"
+            try? FileManager.default.removeItem(atPath: output)
+            let process = try ChildProcess(
+                cluster.program, ["restore", "--from", cluster.continuousBackup] + arguments, output: output)
+            let status = await process.waitForExit(timeout: .seconds(600))
+            let text = try String(contentsOfFile: output, encoding: .utf8)
+            guard status == 0 else { throw Failure("the continuous backup cannot be restored: \(text)") }
+            return text
+        }
+        _ = try await restore([SoakRun.database, self.path])
+        try await self.checkMain(in: self.path, "the newest moment", from: self.run.tally.steps, inFlight: 0)
+        let list = try await restore(["--list"])
+        guard let oldest = list.firstMatch(of: /oldest +(\S+)/)?.1, !list.contains("missing") else {
+            throw Failure("the continuous backup has gaps: \(list)")
+        }
+        _ = try await restore(["--time", String(oldest), "--all", cluster.directory + "/oldest"])
+        try await self.checkMain(
+            in: "\(cluster.directory)/oldest/\(SoakRun.database).db", "the oldest moment",
+            from: Array(repeating: 0, count: Model.writers))
+        // A round every 10 seconds is kept for the retention period, and for as long again until a base replaces it.
+        let rounds = try FileManager.default.subpathsOfDirectory(atPath: cluster.continuousBackup)
+            .count { $0.contains("/rounds/") && !$0.contains(".") }
+        guard rounds <= Cluster.retention * 2 / 10 + 12 else {
+            throw Failure("the continuous backup has \(rounds) rounds")
+        }
+    }
+
     /// Runs `body` on a node that has applied all acknowledged writes.
     private func connected<Value>(
         to node: Cluster.Node, _ body: (DqliteConnection) async throws -> Value

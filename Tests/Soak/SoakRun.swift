@@ -57,6 +57,7 @@ struct SoakRun: Sendable {
         try await monitor.report()
         try await self.cluster.stop()
         try await Copies(run: self).checkScheduledBackups()
+        try await Copies(run: self).checkContinuousBackup()
         try await monitor.judge()
     }
 

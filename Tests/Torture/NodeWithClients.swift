@@ -122,6 +122,10 @@ struct NodeWithClients: AsyncParsableCommand {
         if let simulation = settings.simulation {
             var configuration = DqliteConfiguration.file(simulation.file)
             configuration.node.smallLogSize = simulation.logSize
+            let site = simulation.file.prefix(upTo: simulation.file.lastIndex(of: "/")!) + "/site/backup"
+            configuration.node.continuousBackup.storage = FlakyStorage(
+                String(site), seed: settings.seed &+ UInt64(settings.node << 16 + settings.start))
+            configuration.node.continuousBackup.sizes = .small
             if let version = simulation.version { configuration.node.newestVersion = .init(rawValue: version) }
             return configuration
         }

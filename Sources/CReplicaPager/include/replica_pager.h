@@ -235,10 +235,21 @@ bool rp_is_displaced(rp_database *database);
 /// cannot go beyond that state until the copy ends.
 typedef struct rp_copy rp_copy;
 
+/// The state of a database when a copy began.
+typedef struct rp_copy_state {
+    /// The last entry that was applied, or 0 if there was none since `rp_open`.
+    uint64_t index;
+    uint64_t digest;
+    uint32_t pages;
+    /// Whether the database has no tables and no settings.
+    bool is_blank;
+} rp_copy_state;
+
 /// Begins a copy. Returns SQLITE_NOMEM or RP_DAMAGED.
 int rp_copy_begin(rp_database *database, rp_copy **out);
 /// Returns the number of pages.
 uint32_t rp_copy_page_count(const rp_copy *copy);
+rp_copy_state rp_copy_get_state(const rp_copy *copy);
 /// Reads `count` pages, starting with page `first`. The first page is 1.
 int rp_copy_read(const rp_copy *copy, uint32_t first, uint32_t count, void *bytes);
 void rp_copy_end(rp_copy *copy);

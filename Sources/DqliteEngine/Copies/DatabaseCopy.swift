@@ -1,5 +1,3 @@
-internal import CReplicaPager
-internal import CSQLite
 internal import DqliteProtocol
 
 #if canImport(Glibc)
@@ -24,7 +22,7 @@ public final class DatabaseCopy: Sendable {
 
     /// Copies the pages. This may wait for the disk.
     init(of database: Database, in directory: String, pool: WorkerPool) throws(EngineError) {
-        let snapshot = try Snapshot(of: database)
+        let snapshot = try PageSnapshot(of: database)
         self.name = database.name
         self.size = snapshot.size
         self.pool = pool
@@ -127,52 +125,5 @@ public final class DatabaseCopy: Sendable {
         EngineError(
             code: FailureCode.inputOutput,
             message: "cannot \(what) a temporary file for the copy of a database: \(String(cString: strerror(errno)))")
-    }
-
-    // MARK: The database
-
-    /// The committed pages of a database at one time.
-    private final class Snapshot {
-        private let handle: OpaquePointer
-        private let database: Database
-
-        init(of database: Database) throws(EngineError) {
-            var handle: OpaquePointer?
-            let result = rp_copy_begin(database.pager.handle, &handle)
-            guard let handle else {
-                try database.checkDamage()
-                throw EngineError(
-                    code: UInt64(result),
-                    message: "cannot copy the database: \(String(cString: sqlite3_errstr(result))); try again")
-            }
-            self.handle = handle
-            self.database = database
-        }
-
-        deinit { rp_copy_end(self.handle) }
-
-        /// The size in bytes.
-        var size: Int { Int(rp_copy_page_count(self.handle)) * Int(RP_PAGE_SIZE) }
-
-        /// Calls `body` with all pages, several at a time.
-        func read(_ body: (UnsafeRawBufferPointer) throws(EngineError) -> Void) throws(EngineError) {
-            let step: UInt32 = 64
-            let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: Int(step) * Int(RP_PAGE_SIZE), alignment: 8)
-            defer { memory.deallocate() }
-            let count = rp_copy_page_count(self.handle)
-            var page: UInt32 = 0
-            while page < count {
-                let pages = min(step, count - page)
-                let result = rp_copy_read(self.handle, page + 1, pages, memory.baseAddress)
-                guard result == SQLITE_OK else {
-                    try self.database.checkDamage()
-                    throw EngineError(
-                        code: UInt64(result),
-                        message: "cannot read the database: \(String(cString: sqlite3_errstr(result)))")
-                }
-                try body(UnsafeRawBufferPointer(rebasing: memory[..<(Int(pages) * Int(RP_PAGE_SIZE))]))
-                page += pages
-            }
-        }
     }
 }

@@ -54,17 +54,18 @@ extension Engine {
             guard !state.isRecovering, state.closeReason == nil, index >= state.oldestKnownIndex else { return nil }
             var digests: [DatabaseKey: UInt64] = [:]
             for key in state.keys where damage[key] == nil {
-                var digest: UInt64?
-                if let open = state.databases[key] {
-                    digest = open.database.state.withLock { $0.digests.digest(at: index) }
-                } else if let progress = state.checkpoints[key], progress.intent <= index {
-                    digest = progress.needsFile ? progress.digest : DigestHistory.blank
-                }
-                guard let digest, digest != 0 else { return nil }
+                guard let digest = state.digest(of: key, at: index) else { return nil }
                 if digest != DigestHistory.blank { digests[key] = digest }
             }
             return digests
         }
+    }
+
+    /// Returns the digest of a database after all entries up to `index`, which must be applied. Returns `nil` if it is
+    /// not known, or if the database is damaged or was empty.
+    package func digest(of key: DatabaseKey, at index: LogIndex) -> UInt64? {
+        let digest = self.state.withLock { self.damage[key] == nil ? $0.digest(of: key, at: index) : nil }
+        return digest == DigestHistory.blank ? nil : digest
     }
 
     /// Stops serving and changing a database, because it differs from the other copies.
@@ -103,5 +104,17 @@ extension Engine {
         guard let problem = problems.min(), !self.configuration.hasOtherCopies() else { return }
         _ = self.closeDatabases()
         throw EngineError(code: FailureCode.corrupt, message: problem)
+    }
+}
+
+extension Engine.State {
+    fileprivate func digest(of key: DatabaseKey, at index: LogIndex) -> UInt64? {
+        var digest: UInt64?
+        if let open = self.databases[key] {
+            digest = open.database.state.withLock { $0.digests.digest(at: index) }
+        } else if let progress = self.checkpoints[key], progress.intent <= index {
+            digest = progress.needsFile ? progress.digest : DigestHistory.blank
+        }
+        return digest == 0 ? nil : digest
     }
 }

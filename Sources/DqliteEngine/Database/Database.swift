@@ -20,6 +20,7 @@ struct EngineParts: Sendable {
     let damaged: DamagedDatabases
     let receipts: ReceiptStore
     let space: SpaceLedger
+    let changes: ChangeRecords?
     let unappliedBatch = UnappliedBatch()
     let writeSessions = Monitor(WriteSessions())
     let events: @Sendable (EngineEvent) -> Void
@@ -164,7 +165,8 @@ final class Database: AlarmTarget {
             path: self.path, maximumTransactionPages: parts.configuration.transactionLimit / 4096,
             memoryPages: parts.configuration.memoryPages, schemaVersion: schemaVersion,
             temporaryFiles: parts.temporaryFiles, fileCalls: parts.configuration.fileCalls?.calls, checkpoint: progress,
-            checksumPath: self.checksumPath, plantingDefects: parts.configuration.plantDefects)
+            checksumPath: self.checksumPath, changes: parts.changes?.open(DatabaseKey(name), at: progress.done),
+            plantingDefects: parts.configuration.plantDefects)
         self.existsFlag = Atomic(exists)
         self.checkLimit = checkLimit
         self.checkpointed = checkpointed

@@ -10,6 +10,8 @@ internal import Synchronization
 /// @unchecked: the handle never changes, and the pager's functions may be called from any thread.
 final class Pager: @unchecked Sendable {
     let handle: OpaquePointer
+    /// Receives the pages of each entry before they are applied.
+    let changes: ChangedPages?
 
     /// - Parameters:
     ///   - path: An absolute path without symbolic links.
@@ -23,8 +25,10 @@ final class Pager: @unchecked Sendable {
         path: String, maximumTransactionPages: Int, memoryPages: Int = 0, schemaVersion: UInt32 = 0,
         temporaryFiles: TemporaryFiles? = nil,
         fileCalls: rp_file_calls? = nil, checkpoint: CheckpointProgress = CheckpointProgress(),
-        checksumPath: String? = nil, plantingDefects: (inout rp_options) -> Void = { _ in }
+        checksumPath: String? = nil, changes: ChangedPages? = nil,
+        plantingDefects: (inout rp_options) -> Void = { _ in }
     ) throws(EngineError) {
+        self.changes = changes
         var options = rp_options()
         options.quota = temporaryFiles?.quota
         options.quota_grows = temporaryFiles?.growsWithDatabase ?? false
@@ -116,11 +120,13 @@ final class Pager: @unchecked Sendable {
     func beginBatch() -> Batch? { rp_batch_begin(self.handle).map { Batch($0) } }
 
     func apply(_ batch: Batch, at index: UInt64) -> ResultCode {
-        ResultCode(rp_apply_batch(self.handle, batch.handle, index))
+        self.changes?.record(LogIndex(index), count: batch.pageCount, number: batch.number)
+        return ResultCode(rp_apply_batch(self.handle, batch.handle, index))
     }
 
     func apply(_ pages: [rp_page_image], at index: UInt64) -> ResultCode {
-        pages.withUnsafeBufferPointer { ResultCode(rp_apply(self.handle, index, UInt32($0.count), $0.baseAddress, 0)) }
+        self.changes?.record(LogIndex(index), count: pages.count) { pages[$0].number }
+        return ResultCode(rp_apply(self.handle, index, UInt32(pages.count), pages, 0))
     }
 
     // MARK: Checkpoint

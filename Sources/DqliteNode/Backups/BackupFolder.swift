@@ -11,7 +11,7 @@
 /// A node saves the databases in its own folder `incomplete-ID`, adds a list of them, and renames the folder to a
 /// ``BackupName``. A folder with such a name and a list is therefore a complete backup. The lock only avoids duplicate
 /// work, because some network file systems do not share their locks.
-struct BackupFolder: Sendable {
+package struct BackupFolder: Sendable {
     private static let list = "databases.txt"
     /// The name of the list while the files in it are being deleted.
     private static let deletionList = "deleting.txt"
@@ -92,15 +92,55 @@ struct BackupFolder: Sendable {
         for file in files where try !SnapshotFiles.exists(self.incomplete + "/" + file) {
             throw DqliteNodeError(.backup, "another program has removed \(self.incomplete)/\(file)")
         }
-        let lines = zip(files, databases).map { "\($0)\t\(Self.escaped($1))\n" }
-        let list = self.incomplete + "/" + Self.list
+        try Self.writeList(of: databases, in: self.incomplete)
+        try SnapshotFiles.rename(self.incomplete, to: "\(self.path)/\(name)")
+        for path in [self.path, self.directory] { try SnapshotFiles.syncDirectory(path) }
+    }
+
+    /// Adds the list of the databases to the folder with their files.
+    static func writeList(of databases: [String], in folder: String) throws {
+        let lines = databases.map { "\(Self.fileName(of: $0))\t\(Self.escaped($0))\n" }
+        let list = folder + "/" + Self.list
         let descriptor = try SnapshotFiles.create(list)
         defer { close(descriptor) }
         try SnapshotFiles.write(Array(lines.joined().utf8), to: descriptor, path: list)
         try SnapshotFiles.sync(descriptor, path: list)
-        try SnapshotFiles.syncDirectory(self.incomplete)
-        try SnapshotFiles.rename(self.incomplete, to: "\(self.path)/\(name)")
-        for path in [self.path, self.directory] { try SnapshotFiles.syncDirectory(path) }
+        try SnapshotFiles.syncDirectory(folder)
+    }
+
+    /// Returns the databases of a complete backup, with the paths of their files.
+    package static func databases(in folder: String) throws -> [(name: String, path: String)] {
+        let list = folder + "/" + Self.list
+        guard let bytes = try SnapshotFiles.read(list, maximumSize: 1 << 30) else {
+            throw DqliteNodeError(.backup, "\(list) does not exist, so the folder is not a complete backup")
+        }
+        let lines = bytes.split(omittingEmptySubsequences: false) { $0 == UInt8(ascii: "\n") }
+        return try lines.enumerated().compactMap { number, line in
+            // An editor may have saved the list, after some databases were removed from it.
+            let text = line.dropFirst(line.starts(with: "\u{FEFF}".utf8) ? 3 : 0).filter { $0 != UInt8(ascii: "\r") }
+            let fields = text.split(separator: UInt8(ascii: "\t"))
+            if fields.isEmpty { return nil }
+            guard fields.count == 2, !fields[0].contains(UInt8(ascii: "/")), let name = Self.unescaped(fields[1]) else {
+                throw DqliteNodeError(.backup, "\(list):\(number + 1): the line does not have the form FILE<tab>NAME")
+            }
+            let path = folder + "/" + String(decoding: fields[0], as: UTF8.self)
+            guard try SnapshotFiles.exists(path) else {
+                throw DqliteNodeError(.backup, "\(list):\(number + 1): \(path) does not exist")
+            }
+            return (name, path)
+        }
+    }
+
+    private static func unescaped(_ text: ArraySlice<UInt8>) -> String? {
+        let pieces = text.split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
+        var bytes = Array(pieces[0])
+        for piece in pieces.dropFirst() {
+            guard piece.count >= 2, let byte = UInt8(String(decoding: piece.prefix(2), as: UTF8.self), radix: 16) else {
+                return nil
+            }
+            bytes += [byte] + piece.dropFirst(2)
+        }
+        return String(validating: bytes, as: UTF8.self)
     }
 
     /// Percent-encodes control characters and the percent sign.
@@ -162,7 +202,7 @@ struct BackupFolder: Sendable {
 }
 
 extension UInt8 {
-    fileprivate var hexadecimal: String { (self < 16 ? "0" : "") + String(self, radix: 16) }
+    var hexadecimal: String { (self < 16 ? "0" : "") + String(self, radix: 16) }
 }
 
 extension String {

@@ -16,23 +16,14 @@ struct BackupName: Hashable, Comparable, Sendable, CustomStringConvertible {
     var time: Int
 
     /// The system time, in seconds since 1970.
-    static var systemTime: Int {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return Int(time.tv_sec)
-    }
+    static var systemTime: Int { Int(DqliteBackupTime.now.milliseconds / 1000) }
 
     static func < (left: Self, right: Self) -> Bool { (left.number, left.time) < (right.number, right.time) }
 
     var description: String {
-        func padded(_ number: some BinaryInteger, to width: Int = 2) -> String {
-            String(repeating: "0", count: max(0, width - "\(number)".count)) + "\(number)"
-        }
-        var (seconds, parts) = (time_t(self.time), tm())
-        gmtime_r(&seconds, &parts)
-        let date = "\(padded(parts.tm_year + 1900, to: 4))-\(padded(parts.tm_mon + 1))-\(padded(parts.tm_mday))"
-        let time = padded(parts.tm_hour) + padded(parts.tm_min) + padded(parts.tm_sec)
-        return "\(padded(self.number, to: 6))-\(date)T\(time)Z"
+        let time = DqliteBackupTime(milliseconds: Int64(self.time) * 1000).description
+        let (date, clock) = (time.prefix { $0 != "T" }, time.drop { $0 != "T" }.prefix(9).filter { $0 != ":" })
+        return "\(padded(self.number, to: 6))-\(date)\(clock)Z"
     }
 }
 

@@ -39,6 +39,8 @@ public final class DqliteNode: Service {
     /// The state of the scheduled backups, or `nil` if there are none.
     let backupTimer = Mutex<BackupTimer?>(nil)
     let backupFailure = Mutex<(reason: String, time: ContinuousClock.Instant)?>(nil)
+    /// The storage of the continuous backup while the node runs, or `nil` if there is none.
+    private let backupStorage = Mutex<(any DqliteBackupStorage)?>(nil)
 
     /// Creates a node without starting it.
     ///
@@ -89,6 +91,11 @@ public final class DqliteNode: Service {
         if let security = self.configuration.security {
             try await Self.blocking { try security.load() }
         }
+        if self.configuration.continuousBackup.isEnabled {
+            let storage = try await Self.blocking { try self.configuration.continuousBackup.makeStorage() }
+            self.backupStorage.withLock { $0 = storage }
+        }
+        defer { self.backupStorage.withLock { $0 = nil } }
         self.logMemoryLimits()
         if self.hasLowerLimits {
             self.logger.warning(
@@ -195,12 +202,18 @@ public final class DqliteNode: Service {
             self.clients.withLock { $0 = clients }
             listener.serve(clients, on: channel)
             await member.tasks.run {
+                // Unlike the other duties, this one continues while the node shuts down.
+                if let storage = self.backupStorage.withLock({ $0 }) {
+                    let duty = Duty(name: "continuous backup") { try await member.backUpContinuously(to: storage) }
+                    _ = member.tasks.start { await duty.run(member.state, self.logger) }
+                }
                 await self.serve(member, at: bound, founders)
                 self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
                 if member.state.current.failure == nil { await self.stepDown(member) }
                 self.member.withLock { $0 = nil }
                 self.clients.withLock { $0 = nil }
                 await self.shutDown(channel, connections)
+                if member.state.current.failure == nil { await member.storeChanges(within: .seconds(5)) }
             }
             await Self.end(member)
             self.remember(member.driver.view.configuration)

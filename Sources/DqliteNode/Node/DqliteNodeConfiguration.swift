@@ -61,6 +61,8 @@ public struct DqliteNodeConfiguration: Sendable {
     public var logArchive: String?
     /// The schedule for backups of all databases. By default, the node makes none.
     public var backups = Backups()
+    /// The backup of all changes, which can be restored to a time. By default, there is none.
+    public var continuousBackup = ContinuousBackup()
     /// The number of the node's failure domain, such as a data center. The standby that replaces a voter comes from
     /// the domain with the fewest voters. Clients can request the number with Describe.
     public var failureDomain: UInt64 = 0

@@ -38,6 +38,7 @@ final class Member: Sendable {
     let snapshots = Snapshots()
     let repairs = DatabaseRepairs()
     let uploads: Uploads
+    let backup = Watchers(BackupStatus())
     /// The former cluster of this node, or `nil` unless the node has learned that it was removed.
     let removal = Mutex<Removal?>(nil)
 
@@ -143,6 +144,7 @@ final class Member: Sendable {
     func makeEngine(applied: LogIndex) throws -> Engine {
         var configuration = self.configuration.engine(of: self.id, in: self.directory.databases)
         configuration.checksumDirectory = self.directory.checksums
+        configuration.recordsChanges = self.configuration.continuousBackup.isEnabled
         configuration.hasOtherCopies = { [weak self] in self?.hasOtherCopies ?? false }
         configuration.usesParts = { [weak driver = self.driver] in
             driver.map { $0.view.configuration.version >= .parts } ?? false
@@ -201,6 +203,7 @@ final class Member: Sendable {
 
     /// Transfers leadership to another voter, or to the one with the most complete log if `target` is `nil`.
     func transferLeadership(to target: NodeID? = nil) async throws(EngineError) {
+        await self.storeChanges(within: .seconds(2))
         let result = await self.watchers.work.pausing { () -> Result<Void, EngineError> in
             await withCheckedContinuation { continuation in
                 self.driver.change(.transfer(target)) { continuation.resume(returning: $0) }

@@ -121,11 +121,13 @@ package final class PartialFile: Sendable {
 
 extension DqliteNode {
     /// Runs a blocking closure on another thread, and interrupts its statements if the task is canceled.
-    static func interruptible(_ body: @escaping @Sendable (PlainDatabase.Interruption) throws -> Void) async throws {
+    static func interruptible<Value: Sendable>(
+        _ body: @escaping @Sendable (PlainDatabase.Interruption) throws -> Value
+    ) async throws -> Value {
         let interruption = PlainDatabase.Interruption()
-        try await withTaskCancellationHandler {
+        return try await withTaskCancellationHandler {
             do {
-                try await Self.blocking { try body(interruption) }
+                return try await Self.blocking { try body(interruption) }
             } catch {
                 if interruption.isRequested { throw CancellationError() }
                 throw error

@@ -1,7 +1,7 @@
 package import DqliteMembership
 import DqliteTransport
 
-/// The parts of a node's settings file with which a command reaches the cluster.
+/// The parts of a node's settings file with which a command reaches the cluster or its continuous backup.
 ///
 /// It ignores the other settings, because they can name files that only the node may read.
 package struct CommandSettings: Sendable {
@@ -12,6 +12,8 @@ package struct CommandSettings: Sendable {
     package private(set) var addresses: [DqliteAddress] = []
     /// The values for TLS, by the names of their variables.
     package private(set) var tlsVariables: [String: String] = [:]
+    /// The same for the storage of the continuous backup.
+    package private(set) var backupVariables: [String: String] = [:]
 
     /// Creates the settings of an empty file.
     package init() {}
@@ -25,6 +27,9 @@ package struct CommandSettings: Sendable {
             if let value = values[setting.variable], !value.text.isEmpty { try setting.apply(value, &settings) }
         }
         for setting in Setting.tls { self.tlsVariables[setting.variable] = values[setting.variable]?.text }
+        for setting in Setting.s3 + [.backupTo] {
+            self.backupVariables[setting.variable] = values[setting.variable]?.text
+        }
         let listening = values[Setting.address.variable]?.text.isEmpty == false ? settings.node.address : nil
         var own = settings.node.advertisedAddress ?? listening
         if let host = own?.host, let port = own?.port, let loopback = ["0.0.0.0": "127.0.0.1", "::": "::1"][host] {

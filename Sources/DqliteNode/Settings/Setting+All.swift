@@ -6,7 +6,9 @@ import Logging
 /// `DQLITE_RECORD=1 scripts/test --filter SettingsManualTests`
 extension Setting {
     /// All settings, in the order in which they are shown, applied, and validated.
-    package static let all = Self.cluster + Self.security + Self.process + Self.consensus + Self.storage + Self.clients
+    package static let all =
+        Self.cluster + Self.security + Self.process + Self.consensus + Self.storage + Self.continuousBackup
+        + Self.clients
 
     // MARK: The node and its cluster
 

@@ -54,6 +54,14 @@ struct Figure: Sendable {
             label: "dqlite_node_backup_failed", "1 if a scheduled backup has failed since the last complete one",
             value: { $0.backupError.isEmpty ? 0 : 1 }),
         Figure(
+            label: "dqlite_node_continuous_backup_lag_seconds",
+            "The age of the oldest change that the continuous backup lacks; 0 on a follower",
+            value: { $0.continuousBackup.map { Double($0.lagMilliseconds) / 1000 } }),
+        Figure(
+            label: "dqlite_node_continuous_backup_failed",
+            "1 if the leader cannot store changes in the continuous backup, or cannot delete old ones",
+            value: { $0.continuousBackup.map { $0.error.isEmpty ? 0 : 1 } }),
+        Figure(
             label: "dqlite_node_certificate_expiry_timestamp_seconds",
             "When the node's certificate or its authority expires, in seconds since 1970", value: Self.expiry),
         Figure(

@@ -40,6 +40,7 @@ extension Member {
             if let disk = DiskSpace(at: self.directory.path) {
                 (report.diskFree, report.diskSize) = (UInt64(disk.free), UInt64(disk.size))
             }
+            report.continuousBackup = self.reportOfBackup()
             report.logSize = UInt64(self.log.status.size)
             report.databases = (try? self.engines.engine?.databaseReports(countsFreePages: countsFreePages)) ?? []
             return report

@@ -9,7 +9,7 @@ import Testing
 struct ProcedureTests {
     private static let options = " --data-dir /var/lib/dqlite --settings-file /etc/dqlite/settings"
 
-    @Test(arguments: ["docs/operations.md", "docs/monitoring.md", "docs/security.md"])
+    @Test(arguments: ["docs/operations.md", "docs/monitoring.md", "docs/security.md", "docs/backups.md"])
     func testsContainAllPrintedCommands(page: String) throws {
         func joined(_ text: String) -> String { text.replacing(/\s*\\\n\s*/, with: " ") }
         let folder = URL(filePath: #filePath).deletingLastPathComponent()

@@ -51,6 +51,8 @@ public nonisolated struct Dqlite_BackupObject: Sendable {
   /// Clears the value of `nextBase`. Subsequent reads from it will return its default value.
   public mutating func clearNextBase() {self._nextBase = nil}
 
+  public var entryChecksum: UInt32 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -170,7 +172,7 @@ fileprivate nonisolated let _protobuf_package = "dqlite"
 
 nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".BackupObject"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_number\0\u{1}link\0\u{3}pages_per_part\0\u{3}part_checksums\0\u{1}databases\0\u{3}next_base\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_number\0\u{1}link\0\u{3}pages_per_part\0\u{3}part_checksums\0\u{1}databases\0\u{3}next_base\0\u{3}entry_checksum\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -184,6 +186,7 @@ nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf.
       case 4: try { try decoder.decodeRepeatedUInt32Field(value: &self.partChecksums) }()
       case 5: try { try decoder.decodeRepeatedMessageField(value: &self.databases) }()
       case 6: try { try decoder.decodeSingularMessageField(value: &self._nextBase) }()
+      case 7: try { try decoder.decodeSingularUInt32Field(value: &self.entryChecksum) }()
       default: break
       }
     }
@@ -212,6 +215,9 @@ nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf.
     try { if let v = self._nextBase {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
     } }()
+    if self.entryChecksum != 0 {
+      try visitor.visitSingularUInt32Field(value: self.entryChecksum, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -222,6 +228,7 @@ nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.partChecksums != rhs.partChecksums {return false}
     if lhs.databases != rhs.databases {return false}
     if lhs._nextBase != rhs._nextBase {return false}
+    if lhs.entryChecksum != rhs.entryChecksum {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

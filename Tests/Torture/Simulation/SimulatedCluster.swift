@@ -67,6 +67,7 @@ actor SimulatedCluster {
         self.traceFile = try FileHandle(forWritingTo: URL(filePath: directory + "/trace"))
         (self.plan, self.random) = (SimulationPlan(seed: seed, duration: duration), SeededRandom(seed: ~seed))
         self.run = RunState(pace: self.plan.pace)
+        try FileManager.default.createDirectory(atPath: directory + "/site", withIntermediateDirectories: false)
         for number in Self.numbers {
             let disk = try SimulatedDisk(path: "\(directory)/node\(number)")
             self.machines[number] = Machine(disk: disk, isWanted: SimulationPlan.founders.contains(number))
@@ -144,6 +145,8 @@ actor SimulatedCluster {
         let own =
             ["ID=\(number)", "ADDRESS=\(Self.address(number))", "DATA=\(disk)/data"]
             + ["BACKUP_DIR=\(self.directory)/backups\(number)", "BACKUP_INTERVAL=20s", "BACKUP_COUNT=1"]
+            + ["BACKUP_TO=\(self.backupSite)/backup", "BACKUP_TO_INTERVAL=2s"]
+            + ["BACKUP_RETENTION=\(self.seed.isMultiple(of: 2) ? 30 : 86400)s"]
             + (SimulationPlan.founders.contains(number)
                 ? ["MEMBERS=\(Self.founders)"] : ["JOIN=\(Self.founders)", "ROLE=\(role)"])
         let lines = own.map { "DQLITE_" + $0 } + self.plan.settings
@@ -233,6 +236,10 @@ actor SimulatedCluster {
         for line in text.split(separator: "\n") {
             self.trace("node \(number): \(line.split(separator: " ", maxSplits: 1).last ?? "")")
             self.noteLimitOfRepairs(in: line)
+            // Nothing deletes or damages its objects, and no directory is put back.
+            if strstr(String(line), "Stopped the continuous") != nil || strstr(String(line), "databases again") != nil {
+                self.report(.alarm, "node \(number) distrusts the backup: \(line)")
+            }
             for situation in Situation.allCases where situation.message.map({ strstr(String(line), $0) }) ?? nil != nil
             {
                 self.count(situation)

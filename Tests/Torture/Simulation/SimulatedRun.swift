@@ -58,6 +58,7 @@ struct SimulatedRun: Sendable {
         for (name, schema) in schemas {
             await self.require("no cluster forms") { try await client.database(named: name).transact([schema]) }
         }
+        async let transactions = self.keepLedger(client, seed: self.seed &* 41)
         try await withThrowingTaskGroup(of: Void.self) { readers in
             defer { readers.cancelAll() }
             let reader = try ReadClient(
@@ -81,6 +82,7 @@ struct SimulatedRun: Sendable {
         }
         try await self.checkHistories(client)
         await self.checkBackups()
+        try await self.checkContinuousBackup(upTo: transactions)
         var random = SeededRandom(seed: self.seed &* 37)
         guard self.cluster.plan.hasOrdeals else { return }
         if random.once(in: 3) {

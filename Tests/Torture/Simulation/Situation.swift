@@ -2,21 +2,22 @@
 enum Situation: String, CaseIterable, Sendable {
     // The run itself counts these.
     case ambush, lostUnsyncedData, powerFailureOfAll, checkedDisks, importedTenant, deletedTenant, vacuumedTenant,
-        checkedBackup
+        checkedBackup, restoredMoment
     case damageOnSeveralNodes, damageOnAllNodes, lostDatabase
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
     case droppedFromLog, fullLog, failedCheckpoint, postponedEntry, stalledLeader, timedOutCommit
-    case repairedDatabase, replacedData, returnedVote
+    case repairedDatabase, replacedData, returnedVote, failedStorage
 
     /// A part of the message with which a node reports the situation.
     var message: String? {
         switch self {
         case .ambush, .lostUnsyncedData, .powerFailureOfAll, .checkedDisks, .importedTenant, .deletedTenant,
             .vacuumedTenant,
-            .checkedBackup, .damageOnSeveralNodes, .damageOnAllNodes, .lostDatabase, .lastingFault, .fullDisksOfAll,
+            .checkedBackup, .restoredMoment, .damageOnSeveralNodes, .damageOnAllNodes, .lostDatabase, .lastingFault,
+            .fullDisksOfAll,
             .lossOfOtherDisks, .unknownOutcome:
             nil
         case .tornLog: "Removed an incomplete write"
@@ -36,6 +37,7 @@ enum Situation: String, CaseIterable, Sendable {
         case .repairedDatabase: "Repaired a database"
         case .replacedData: "Moved this node's data aside"
         case .returnedVote: "has caught up and votes again"
+        case .failedStorage: "Cannot store changes"
         }
     }
 }

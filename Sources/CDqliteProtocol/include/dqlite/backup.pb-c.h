@@ -57,10 +57,14 @@ struct  Dqlite__BackupObject
    * For a round: a later round needs a base only if this round names it, or if its term and number are at least these.
    */
   Dqlite__BackupLink *next_base;
+  /*
+   * For a round: the CRC-32C of the data of the log entry at its index, or zero if it is not known.
+   */
+  uint32_t entry_checksum;
 };
 #define DQLITE__BACKUP_OBJECT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__backup_object__descriptor) \
-    , 0, NULL, 0, 0,NULL, 0,NULL, NULL }
+    , 0, NULL, 0, 0,NULL, 0,NULL, NULL, 0 }
 
 
 /*
@@ -119,7 +123,7 @@ struct  Dqlite__BackupEntry
    */
   Dqlite__BackupLink *full_copy;
   /*
-   * Number of the first round that names this base.
+   * Number of the first round that names this base, or with which the database has begun without one.
    */
   uint64_t full_copy_since;
   /*

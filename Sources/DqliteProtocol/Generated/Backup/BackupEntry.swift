@@ -17,7 +17,7 @@ public import DqliteWire
     public var storedPages: UInt32
     /// The base, or none if the rounds contain all pages.
     public var fullCopy: BackupLink
-    /// Number of the first round that names this base.
+    /// Number of the first round that names this base, or with which the database has begun without one.
     public var fullCopySince: UInt64
     /// The newest round with pages of the database, or none if the base is newer.
     public var changes: BackupLink

@@ -18,6 +18,8 @@ public import DqliteWire
     /// For a round: a later round needs a base only if this round names it, or if its term and number are at least
     /// these.
     public var nextBase: BackupLink
+    /// For a round: the CRC-32C of the data of the log entry at its index, or zero if it is not known.
+    public var entryChecksum: UInt32
 
     @inlinable
     public init(
@@ -26,7 +28,8 @@ public import DqliteWire
         pagesPerPart: UInt32 = 0,
         partChecksums: [UInt32] = [],
         databases: [BackupEntry] = [],
-        nextBase: BackupLink = BackupLink()
+        nextBase: BackupLink = BackupLink(),
+        entryChecksum: UInt32 = 0
     ) {
         self.clusterNumber = clusterNumber
         self.link = link
@@ -34,6 +37,7 @@ public import DqliteWire
         self.partChecksums = partChecksums
         self.databases = databases
         self.nextBase = nextBase
+        self.entryChecksum = entryChecksum
     }
 }
 
@@ -57,6 +61,7 @@ extension BackupObject: ProtobufMessage {
         }
         for element in self.databases { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         size &+= 1 &+ lengthDelimitedSize(self.nextBase.protobufEncodedSize)
+        if self.entryChecksum != 0 { size &+= 1 &+ varintSize(UInt64(self.entryChecksum)) }
         return size
     }
 
@@ -73,6 +78,7 @@ extension BackupObject: ProtobufMessage {
         }
         for element in self.databases { writer.message(element, key: ProtobufKey.databases) }
         writer.message(self.nextBase, key: ProtobufKey.nextBase)
+        if self.entryChecksum != 0 { writer.varint(UInt64(self.entryChecksum), key: ProtobufKey.entryChecksum) }
     }
 
     @inlinable
@@ -92,6 +98,7 @@ extension BackupObject: ProtobufMessage {
                 reader.reserveCapacity(of: &self.databases, key: key)
                 self.databases.append(try reader.nestedMessage())
             case ProtobufKey.nextBase: self.nextBase = try reader.nestedMessage(after: self.nextBase)
+            case ProtobufKey.entryChecksum: self.entryChecksum = UInt32(truncatingIfNeeded: try reader.varint())
             default: try reader.skip(key)
             }
         }
@@ -107,5 +114,6 @@ extension BackupObject {
         @inlinable public static var partChecksums: UInt32 { 34 }
         @inlinable public static var databases: UInt32 { 42 }
         @inlinable public static var nextBase: UInt32 { 50 }
+        @inlinable public static var entryChecksum: UInt32 { 56 }
     }
 }

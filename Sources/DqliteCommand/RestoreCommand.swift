@@ -1,0 +1,141 @@
+import ArgumentParser
+import DqliteNode
+
+/// `dqlite restore`, which turns a moment of a continuous backup into SQLite files.
+struct RestoreCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore",
+        abstract: "Restore databases from a continuous backup, as they were at a time.",
+        usage: """
+            dqlite restore --from <location> [--time <time>] <database> <file>
+            dqlite restore --from <location> [--time <time>] --all <folder>
+            dqlite restore --from <location> [--time <time>] --list
+            """,
+        discussion: """
+            The result is an ordinary SQLite database, which "dqlite import" puts into a cluster. A file appears only \
+            when it has matched its digest and has passed SQLite's integrity check, and then replaces an older one. \
+            The command needs no node, and only reads the backup.
+            """)
+
+    private enum StorageSettings: SettingGroup {
+        static var settings: [Setting] { Setting.s3 }
+    }
+
+    @Option(
+        help: ArgumentHelp("A directory or s3://BUCKET/PREFIX. (default: DQLITE_BACKUP_TO)", valueName: "location"),
+        completion: .directory)
+    var from: String?
+
+    @Option(
+        help:
+            "Restore the last moment that is not after this time, such as 2026-03-01T02:15:00Z. (default: the newest)",
+        transform: { text in
+            guard let time = DqliteBackupTime(text) else {
+                throw ValidationError(
+                    "expected a date and a time with its zone, such as 2026-03-01T02:15:00Z or 2026-03-01T03:15+01:00")
+            }
+            return time
+        })
+    var time: DqliteBackupTime?
+
+    @Option(help: "The ID of the cluster, if several have used the location.")
+    var cluster: String?
+
+    @Flag(help: "Show the times that can be restored, and the databases at --time.")
+    var list = false
+
+    @Option(
+        help: ArgumentHelp(
+            "Restore all databases into a new folder, for \"dqlite import --all\".", valueName: "folder"),
+        completion: .directory)
+    var all: String?
+
+    @Option(
+        help: "A node's settings file, for its location of the backup. (default: DQLITE_SETTINGS_FILE)",
+        completion: .file())
+    var settingsFile: String?
+
+    @OptionGroup private var storage: SettingFlags<StorageSettings>
+
+    @Argument(help: "The name of the database.")
+    var database: String?
+
+    @Argument(help: "The file to write. It cannot be a symbolic link, a pipe, or a device.", completion: .file())
+    var file: String?
+
+    func validate() throws {
+        guard [self.list, self.all != nil, self.database != nil].count(where: { $0 }) == 1,
+            (self.database == nil) == (self.file == nil)
+        else { throw ValidationError("Specify either a database and a file, or --all, or --list.") }
+        guard self.file != "-" else {
+            throw ValidationError("a database cannot go to standard output, because it is checked first; name a file")
+        }
+    }
+
+    func run() async throws {
+        let settings = try self.settings()
+        let line = ProgressLine("Listing the backup")
+        defer { line.end() }
+        try await cancelingOnSignals { [self] in
+            let text = try await self.list ? self.listing(settings) : self.restore(settings, line)
+            line.end()
+            try show(text)
+        }
+    }
+
+    private func settings() throws -> DqliteNodeConfiguration.ContinuousBackup {
+        let names = (StorageSettings.settings + [.backupTo]).map(\.variable)
+        let path = self.settingsFile ?? NodeCommand.environment[CommandSettings.variable] ?? ""
+        let file = try path.isEmpty ? CommandSettings() : CommandSettings(file: path)
+        let variables = NodeCommand.environment.filter { names.contains($0.key) }
+            .merging(file.backupVariables) { $0.isEmpty ? $1 : $0 }
+        var settings = try NodeSettings.program.reading(flags: self.storage.values, variables: variables).node
+            .continuousBackup
+        settings.location = self.from ?? settings.location
+        guard settings.location != nil else { throw ValidationError("Specify the location of the backup with --from.") }
+        return settings
+    }
+
+    private func restore(_ settings: DqliteNodeConfiguration.ContinuousBackup, _ line: ProgressLine) async throws
+        -> String
+    {
+        var backup = try await DqliteBackupReader(settings, cluster: self.cluster)
+        backup.work = line.work
+        let moment: DqliteBackupTime
+        let databases: [DqliteBackupReader.Database]
+        if let name = self.database, let file = self.file {
+            let restored = try await backup.restore(name, at: self.time, to: file)
+            (moment, databases) = (restored.moment, [restored.database])
+        } else {
+            (moment, databases) = try await backup.restoreAll(at: self.time, to: self.all ?? "")
+        }
+        let subject =
+            self.database.map(Terminal.safe) ?? "\(databases.count) database\(databases.count == 1 ? "" : "s")"
+        let notes = databases.filter { !$0.isCurrent }.map {
+            "The database \(Terminal.safe($0.name)) is older than that, because the leader's copy was damaged.\n"
+        }
+        return "Restored \(subject) as of \(moment).\n" + notes.joined()
+    }
+
+    private func listing(_ settings: DqliteNodeConfiguration.ContinuousBackup) async throws -> String {
+        let all =
+            try await self.cluster == nil
+            ? DqliteBackupReader.all(in: settings) : [DqliteBackupReader(settings, cluster: self.cluster)]
+        var sections: [String] = []
+        for backup in all {
+            let moments = backup.moments
+            var text = "Cluster \(Terminal.safe(backup.cluster))\n  moments  \(moments.count)\n"
+            text += "  oldest   \(moments[0])\n  newest   \(moments[moments.count - 1])\n"
+            for gap in backup.gaps { text += "  missing  after \(gap.after), before \(gap.before)\n" }
+            do {
+                let (moment, databases) = try await backup.databases(at: self.time)
+                let rows = databases.map { [$0.name, "\($0.size)", $0.isCurrent ? "" : "not stored yet"] }
+                text += "Databases at \(moment):\n" + Terminal.table(["NAME", "BYTES", ""], rows)
+            } catch let error as DqliteNodeError {
+                text += "Cannot list its databases: \(Terminal.safe(error.message))\n"
+            }
+            sections.append(text)
+        }
+        return sections.joined(separator: "\n")
+    }
+}

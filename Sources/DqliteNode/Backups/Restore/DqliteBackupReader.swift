@@ -1,0 +1,251 @@
+import DqliteEngine
+import DqliteProtocol
+import DqliteRaft
+
+/// Restores databases from a continuous backup, as ordinary SQLite files. It needs no node, and only reads the storage.
+///
+/// ```swift
+/// let backup = try await DqliteBackupReader(.init(location: "/mnt/backup"))
+/// try await backup.restore("bookmarks", at: DqliteBackupTime("2026-03-01T02:15:00Z"), to: "out.db")
+/// ```
+///
+/// A reader knows the moments that were stored when it was created. Its methods throw ``DqliteNodeError``, the errors
+/// of the storage, or `CancellationError`.
+public struct DqliteBackupReader: Sendable {
+    /// A database at a moment.
+    public struct Database: Hashable, Sendable {
+        /// The name of the database.
+        public var name: String
+        /// The size of its file in bytes.
+        public var size: Int
+        /// Whether the backup has the database as it was at that moment. It does not while the leader stores a whole
+        /// copy, or if the leader's file was damaged.
+        public var isCurrent: Bool
+    }
+
+    /// The number of files that are open at once.
+    private static let groupSize = 128
+
+    private let storage: any DqliteBackupStorage
+    private let history: History
+    package var work = WorkProgress()
+
+    /// Lists the backup of a cluster.
+    ///
+    /// - Parameter cluster: The ID of the cluster, or its part after the hyphen. It is needed only if several clusters
+    ///   have used the storage.
+    public init(_ settings: DqliteNodeConfiguration.ContinuousBackup, cluster: String? = nil) async throws {
+        let all = try await Self.all(in: settings)
+        let matches = all.filter {
+            cluster == nil || $0.cluster == cluster || $0.cluster.hasSuffix("-\(cluster ?? "")")
+        }
+        guard matches.count == 1 else {
+            let list = all.map { "\($0.cluster) (\($0.span))" }.joined(separator: ", ")
+            let problem =
+                cluster.map { "no backup of the cluster \($0.debugDescription)" } ?? "backups of several clusters"
+            throw DqliteNodeError(.backup, "\(settings.place) has \(problem); choose one (--cluster): \(list)")
+        }
+        self = matches[0]
+    }
+
+    private init(_ storage: any DqliteBackupStorage, _ history: History) {
+        (self.storage, self.history) = (storage, history)
+    }
+
+    /// Lists the backups of all clusters that have used a storage, the oldest cluster first. Throws if there is none.
+    public static func all(in settings: DqliteNodeConfiguration.ContinuousBackup) async throws -> [DqliteBackupReader] {
+        let storage = PatientStorage(base: try settings.makeStorage())
+        let names = Dictionary(grouping: try await storage.list(prefix: History.prefix)) { name in
+            String(name.prefix { $0 != "/" }.dropFirst(History.prefix.count))
+        }
+        let histories = names.map { History(cluster: $0.key, names: $0.value) }.filter { !$0.moments.isEmpty }
+        guard !histories.isEmpty else { throw DqliteNodeError(.backup, "\(settings.place) has no continuous backup") }
+        return histories.sorted { $0.cluster < $1.cluster }.map { Self(storage, $0) }
+    }
+
+    /// The ID of the cluster, as `dqlite inspect` shows it.
+    public var cluster: String { self.history.cluster }
+
+    /// The stored moments in their order. There is at least one. A moment lasts until the next one.
+    public var moments: [DqliteBackupTime] { self.history.moments.map(\.time) }
+
+    /// The pairs of moments between which others were stored, but are missing.
+    public var gaps: [(after: DqliteBackupTime, before: DqliteBackupTime)] {
+        zip(self.history.moments, self.history.moments.dropFirst()).filter { $0.number + 1 != $1.number }
+            .map { ($0.time, $1.time) }
+    }
+
+    private var span: String { "\(self.moments[0]) to \(self.moments[self.moments.count - 1])" }
+
+    /// Returns the last moment that is not after a time, or the newest one, and its databases.
+    public func databases(at time: DqliteBackupTime? = nil) async throws -> (
+        moment: DqliteBackupTime, databases: [Database]
+    ) {
+        let (round, content) = try await self.round(at: time, for: nil)
+        return (round.time, content.databases.map { Database($0, in: content) })
+    }
+
+    /// Restores a database as it was at the last moment that is not after a time, or at the newest one.
+    ///
+    /// The file appears only when it has matched its digest and has passed SQLite's integrity check, and then replaces
+    /// an older one. If an object is missing or damaged, the error names the last good time.
+    ///
+    /// - Returns: The moment, and the database in it.
+    @discardableResult
+    public func restore(_ database: String, at time: DqliteBackupTime? = nil, to path: String) async throws -> (
+        moment: DqliteBackupTime, database: Database
+    ) {
+        let (round, content) = try await self.round(at: time, for: database)
+        guard let entry = content.entry(of: database) else {
+            throw DqliteNodeError(
+                .backup,
+                "the database \(database.debugDescription) was empty or did not exist at \(round.time); if it was "
+                    + "deleted, choose an earlier time")
+        }
+        if let failure = try await self.restore([entry], path: { _ in path }).first {
+            throw try await self.error(failure.1, at: round, for: database)
+        }
+        return (round.time, Database(entry, in: content))
+    }
+
+    /// Restores all databases of a moment into a folder, with the files and the list of a scheduled backup. The folder
+    /// must be empty or missing. If some databases fail, the others are restored, and the list is not written.
+    ///
+    /// - Returns: The moment, and the databases in it.
+    @discardableResult
+    public func restoreAll(at time: DqliteBackupTime? = nil, to folder: String) async throws -> (
+        moment: DqliteBackupTime, databases: [Database]
+    ) {
+        let (round, content) = try await self.round(at: time, for: nil)
+        try await DqliteNode.blocking {
+            if try !SnapshotFiles.exists(folder) { try SnapshotFiles.makeDirectory(folder) }
+            guard try !SnapshotFiles.textNames(in: folder).contains(where: { $0 != "lost+found" }) else {
+                throw DqliteNodeError(.backup, "\(folder) is not empty; choose another folder")
+            }
+        }
+        var failures: [(BackupEntry, Assembly.Failure)] = []
+        for first in stride(from: 0, to: content.databases.count, by: Self.groupSize) {
+            let group = Array(content.databases[first...].prefix(Self.groupSize))
+            failures += try await self.restore(group) { folder + "/" + BackupFolder.fileName(of: $0) }
+        }
+        if let (entry, failure) = failures.min(by: { $0.1.since < $1.1.since }) {
+            var error = try await self.error(failure, at: round, for: entry.name)
+            error.message +=
+                "; restored \(content.databases.count - failures.count) of \(content.databases.count) databases"
+            throw error
+        }
+        try await DqliteNode.blocking { try BackupFolder.writeList(of: content.databases.map(\.name), in: folder) }
+        return (round.time, content.databases.map { Database($0, in: content) })
+    }
+
+    /// Returns the databases that have failed.
+    private func restore(_ entries: [BackupEntry], path: (String) -> String) async throws -> [(
+        BackupEntry, Assembly.Failure
+    )] {
+        var targets: [Assembly.Target] = []
+        defer { for target in targets { target.file?.discard() } }
+        for entry in entries { targets.append(Assembly.Target(entry, file: try PartialFile(path(entry.name)))) }
+        let total = entries.reduce(0) { sum, entry in
+            sum + Int(entry.changedPages + (entry.fullCopy.id == nil ? 0 : UInt64(entry.pageCount)))
+        }
+        var done = 0
+        let assembly = Assembly(storage: self.storage, history: self.history, targets: targets) { size in
+            done += size
+            self.work.report("Reading the backup", done: done, of: max(done, total * StoredObject.recordSize))
+        }
+        try await assembly.run()
+        for target in targets where target.failure == nil {
+            self.work.report("Checking \(target.entry.name.debugDescription)")
+            try await target.file?.finish()
+        }
+        return targets.compactMap { target in target.failure.map { (target.entry, $0) } }
+    }
+
+    // MARK: Moments
+
+    private func round(at time: DqliteBackupTime?, for database: String?) async throws -> (History.Round, BackupObject)
+    {
+        guard let round = time.map(self.history.moment) ?? self.history.moments.last else {
+            throw DqliteNodeError(.backup, "the backup has no moment that early; it reaches from \(self.span)")
+        }
+        // The wanted moment may be the missing one.
+        if let time, time > round.time, round != self.history.rounds.last,
+            self.history.round(numbered: round.number + 1) == nil
+        {
+            let failure = Assembly.Failure(reason: "round \(round.number + 1) is missing", since: round.number + 1)
+            throw try await self.error(failure, at: round, shown: time, for: database)
+        }
+        do {
+            return (round, try await self.storage.object(self.history.name(of: round), id: round.id).content)
+        } catch let error as UnusableObject {
+            throw try await self.error(.init(reason: error.description, since: round.number), at: round, for: database)
+        }
+    }
+
+    /// Returns the error for a failure, with the last earlier moment whose objects are intact.
+    private func error(
+        _ failure: Assembly.Failure, at round: History.Round, shown: DqliteBackupTime? = nil, for database: String?
+    ) async throws -> DqliteNodeError {
+        self.work.report("Looking for the last good time")
+        var (end, advice) = (min(failure.since, round.number + 1), "no earlier moment can be restored")
+        while let candidate = self.history.moments.last(where: { $0.number < end }) {
+            end = candidate.number
+            let content: BackupObject
+            do {
+                content = try await self.storage.object(self.history.name(of: candidate), id: candidate.id).content
+            } catch is UnusableObject {
+                continue
+            }
+            let entries = database.map { content.entry(of: $0).map { [$0] } ?? [] } ?? content.databases
+            if entries.isEmpty { break }
+            let targets = entries.map { Assembly.Target($0, file: nil) }
+            try await Assembly(storage: self.storage, history: self.history, targets: targets).run()
+            guard let since = targets.compactMap(\.failure?.since).min() else {
+                advice = "the last good time is \(candidate.time)"
+                break
+            }
+            end = min(end, since)
+        }
+        let subject = database.map(\.debugDescription) ?? "the databases"
+        return DqliteNodeError(
+            .backup, "cannot restore \(subject) at \(shown ?? round.time): \(failure.reason); \(advice)")
+    }
+}
+
+extension DqliteBackupReader.Database {
+    fileprivate init(_ entry: BackupEntry, in round: BackupObject) {
+        self.init(
+            name: entry.name, size: Int(entry.pageCount) * StoredObject.pageSize,
+            isCurrent: entry.incompleteSince == 0 && entry.index >= round.link.index)
+    }
+}
+
+extension BackupObject {
+    fileprivate func entry(of name: String) -> BackupEntry? {
+        self.databases.first { DatabaseKey($0.name) == DatabaseKey(name) }
+    }
+}
+
+/// Repeats reads for some seconds, so that a brief outage does not end a long restore.
+private struct PatientStorage: DqliteBackupStorage {
+    let base: any DqliteBackupStorage
+
+    func get(_ name: String) async throws -> [UInt8]? {
+        var (bytes, attempts): ([UInt8]?, Int) = (nil, 0)
+        try await Backoff(first: .milliseconds(250), longest: .seconds(4)).retry {
+            attempts += 1
+            do {
+                bytes = try await self.base.get(name)
+                return true
+            } catch {
+                if attempts == 6 { throw error }
+                return false
+            }
+        }
+        return bytes
+    }
+
+    func put(_ name: String, bytes: [UInt8]) async throws { try await self.base.put(name, bytes: bytes) }
+    func list(prefix: String) async throws -> [String] { try await self.base.list(prefix: prefix) }
+    func delete(_ name: String) async throws { try await self.base.delete(name) }
+}

@@ -1,0 +1,120 @@
+import NIOPosix
+import Synchronization
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+/// A directory for a continuous backup, usually on a network file system that all nodes share.
+public final class DqliteBackupDirectory: DqliteBackupStorage {
+    /// A network file system can hang for hours, so it gets none of the threads that the node needs.
+    private static let threads: NIOThreadPool = {
+        let pool = NIOThreadPool(numberOfThreads: 2)
+        pool.start()
+        return pool
+    }()
+    /// The limit for calls that have not ended, although their tasks may have.
+    private static let maximumCalls = 16
+
+    private let path: String
+    private let calls = Atomic(0)
+
+    /// Creates a storage. Its first object creates the directory, but not the parents of the directory.
+    public init(_ path: String) { self.path = path }
+
+    public func put(_ name: String, bytes: [UInt8]) async throws {
+        try await self.perform { [path] in
+            var folder = path
+            try Self.makeDirectory(folder)
+            for component in name.split(separator: "/").dropLast() {
+                folder += "/" + component
+                try Self.makeDirectory(folder)
+            }
+            // Listings show the name, so what a crash leaves behind is deleted together with the object.
+            let partial = "\(path)/\(name).\(UInt32.random(in: 0 ... .max))-partial"
+            let descriptor = try SnapshotFiles.create(partial)
+            defer {
+                close(descriptor)
+                unlink(partial)
+            }
+            try SnapshotFiles.write(bytes, to: descriptor, path: partial)
+            try SnapshotFiles.sync(descriptor, path: partial)
+            try SnapshotFiles.rename(partial, to: path + "/" + name)
+            try SnapshotFiles.syncDirectory(folder)
+        }
+    }
+
+    public func get(_ name: String) async throws -> [UInt8]? {
+        try await self.perform { [path] in
+            let bytes = try SnapshotFiles.read(path + "/" + name, maximumSize: StoredObject.maximumSize)
+            if bytes == nil, try !SnapshotFiles.exists(path) {
+                throw DqliteNodeError(.backup, "the directory \(path) does not exist")
+            }
+            return bytes
+        }
+    }
+
+    public func list(prefix: String) async throws -> [String] {
+        try await self.perform { [path] in
+            guard try SnapshotFiles.exists(path) else {
+                // Without its parent, the directory may be on a file system that is not mounted.
+                _ = try SnapshotFiles.textNames(in: Self.parent(of: path))
+                return []
+            }
+            return try Self.names(in: "", under: path, prefix: prefix)
+        }
+    }
+
+    public func delete(_ name: String) async throws {
+        try await self.perform { [file = self.path + "/" + name] in
+            guard unlink(file) == 0 || errno == ENOENT else {
+                throw DqliteNodeError(.backup, "cannot remove \(file): \(lastSystemError())")
+            }
+        }
+    }
+
+    /// - Parameter folder: Empty, or a relative path with a slash at its end.
+    private static func names(in folder: String, under root: String, prefix: String) throws -> [String] {
+        try SnapshotFiles.textNames(in: root + "/" + folder).flatMap { last -> [String] in
+            let name = folder + last
+            guard name.hasPrefix(prefix) || prefix.hasPrefix(name + "/") else { return [] }
+            // Objects are two levels down, so the many files there need no further call.
+            var status = stat()
+            guard folder.count(where: { $0 == "/" }) < 2, stat(root + "/" + name, &status) == 0,
+                status.st_mode & S_IFMT == S_IFDIR
+            else { return name.hasPrefix(prefix) ? [name] : [] }
+            return try Self.names(in: name + "/", under: root, prefix: prefix)
+        }
+    }
+
+    private static func parent(of path: String) -> String {
+        let trimmed = path.dropLast(path.reversed().prefix { $0 == "/" }.count)
+        return trimmed.lastIndex(of: "/").map { String(trimmed[...$0]) } ?? "."
+    }
+
+    private static func makeDirectory(_ path: String) throws {
+        if mkdir(path, 0o700) == 0 { return try SnapshotFiles.syncDirectory(Self.parent(of: path)) }
+        guard errno == EEXIST else { throw DqliteNodeError(.backup, "cannot create \(path): \(lastSystemError())") }
+    }
+
+    /// Runs a blocking closure. A canceled task does not wait for it.
+    private func perform<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
+        try Task.checkCancellation()
+        guard self.calls.add(1, ordering: .relaxed).newValue <= Self.maximumCalls else {
+            self.calls.subtract(1, ordering: .relaxed)
+            throw DqliteNodeError(.backup, "the file system of \(self.path) does not respond")
+        }
+        let (results, continuation) = AsyncStream.makeStream(of: Result<Value, any Error>.self)
+        Self.threads.submit { _ in
+            let result = Result(catching: body)
+            self.calls.subtract(1, ordering: .relaxed)
+            continuation.yield(result)
+        }
+        for await result in results { return try result.get() }
+        throw CancellationError()
+    }
+}

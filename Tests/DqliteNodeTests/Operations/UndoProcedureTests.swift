@@ -1,0 +1,96 @@
+import Foundation
+import Testing
+
+@testable import DqliteNode
+
+/// Performs the procedures of `docs/backups.md`. `scripts/test-s3` runs them against MinIO too.
+@Suite(.timeLimit(.minutes(5)))
+struct UndoProcedureTests {
+    @Test func getsBackATableATenantAndTheCluster() async throws {
+        try await BackupSite.with { site in
+            try await PrintedCluster.with { cluster in
+                let location = try #require(site.settings.location)
+                var variables = ["DQLITE_BACKUP_TO": location, "DQLITE_BACKUP_TO_INTERVAL": "100ms"]
+                if let endpoint = site.settings.s3.endpoint {
+                    variables["AWS_ENDPOINT_URL"] = endpoint
+                    (variables["AWS_ACCESS_KEY_ID"], variables["AWS_SECRET_ACCESS_KEY"]) = BackupSite.keys
+                }
+                cluster.variables.merge(variables) { $1 }
+                var time = ""
+                func printed(_ command: String) -> String {
+                    variables.filter { $0.key.hasPrefix("AWS") }.map { "export \($0)='\($1)'; " }.joined()
+                        + command.replacing("s3://bucket/prefix", with: "'\(location)'").replacing(
+                            "2026-03-01T02:15:00Z", with: time)
+                }
+                func waitForDatabases(_ names: [String]) async throws {
+                    try await cluster.wait {
+                        (try? await DqliteBackupReader.all(in: site.settings).last?.databases().databases.map(\.name))
+                            == names
+                    }
+                }
+                try cluster.start(1, 2, 3)
+                try await cluster.fill()
+                try await cluster.run("dqlite sql --members 10.0.0.1:9001 tenant-42 'CREATE TABLE t AS SELECT 42 AS a'")
+                try await waitForDatabases(["bookmarks", "tenant-42"])
+                let before = DqliteBackupTime.now
+                time = before.description
+                try await cluster.wait { DqliteBackupTime.now > before }
+                try await cluster.sql("DELETE FROM bookmark; CREATE TABLE later AS SELECT 'kept' AS a")
+                try await cluster.run("dqlite database delete --members 10.0.0.1:9001 --yes tenant-42")
+                try await waitForDatabases(["bookmarks"])
+
+                let list = try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --list"))
+                #expect(list.contains("  oldest  ") && list.contains("\nbookmarks ") && !list.contains("tenant-42"))
+                for command in [
+                    "dqlite restore --from s3://bucket/prefix --time 2026-03-01T02:15:00Z bookmarks out.db",
+                    """
+                    sqlite3 out.db ".dump --data-only bookmark" | (echo "BEGIN;"; cat; echo "COMMIT;") | \
+                    dqlite sql --members 10.0.0.1:9001 bookmarks
+                    """,
+                    "dqlite restore --from s3://bucket/prefix --time 2026-03-01T02:15:00Z tenant-42 tenant.db",
+                    "dqlite import --members 10.0.0.1:9001 --replace tenant-42 tenant.db",
+                ] {
+                    try await cluster.run(printed(command))
+                }
+                try await cluster.checkData()
+                #expect(try await cluster.sql("SELECT a FROM later").hasSuffix("kept\n"))
+                let tenant = "dqlite sql --members 10.0.0.1:9001 tenant-42 'SELECT a FROM t'"
+                #expect(try await cluster.run(tenant).hasSuffix("42\n"))
+
+                try await waitForDatabases(["bookmarks", "tenant-42"])
+                cluster.stop(1, 2, 3, with: SIGKILL)
+                for machine in 1...3 { try FileManager.default.removeItem(atPath: cluster.directory(machine)) }
+                let old = try await site.objects()
+                try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --all restored"))
+                try await cluster.run("dqlite import --data-dir /var/lib/dqlite --all restored")
+                try cluster.start(1, 2, 3)
+                try await cluster.waitUntilHealthy()
+                try await cluster.checkData()
+                #expect(try await cluster.run(tenant).hasSuffix("42\n"))
+
+                // The new cluster has its own history.
+                try await cluster.wait { try await DqliteBackupReader.all(in: site.settings).count == 2 }
+                let first = try await DqliteBackupReader.all(in: site.settings)[0].cluster
+                #expect(try await site.objects().filter { $0.contains(first) } == old)
+                let restore = printed("dqlite restore --from s3://bucket/prefix bookmarks out.db")
+                let unclear = try await cluster.attempt(restore)
+                #expect(
+                    unclear.status == 1 && unclear.errors.contains("several clusters") && unclear.errors.contains(first)
+                )
+                #expect(try await cluster.run(restore + " --cluster \(first)").hasPrefix("Restored bookmarks as of 20"))
+
+                try await cluster.sql("DELETE FROM bookmark")
+                let refused = try await cluster.attempt("dqlite import --members 10.0.0.1:9001 --all restored")
+                #expect(refused.status == 1 && refused.errors.contains("0 of 2"))
+                try await cluster.run("dqlite import --members 10.0.0.1:9001 --replace --all restored")
+                try await cluster.checkData()
+
+                guard site.settings.s3.endpoint != nil else { return }
+                variables["AWS_SECRET_ACCESS_KEY"] = "a-wrong-secret"
+                let denied = try await cluster.attempt(printed("dqlite restore --from s3://bucket/prefix --list"))
+                #expect(denied.status == 1 && denied.errors.contains("SignatureDoesNotMatch"))
+                #expect(!denied.errors.contains("a-wrong-secret") && !denied.errors.contains(BackupSite.keys.id))
+            }
+        }
+    }
+}
