@@ -67,7 +67,7 @@ struct SoakRun: Sendable {
         let readers = clients.enumerated().map { Reader(number: $0, client: $1, run: self) }
         var endless: [@Sendable () async throws -> Void] = [
             { try await monitor.watch() }, { try await Copies(run: self).checkRegularly() },
-            { try await readers[0].overlapTransactions() },
+            { try await readers[0].overlapTransactions() }, { try await Operator(run: self).watch() },
         ]
         for reader in readers {
             endless += [

@@ -16,6 +16,7 @@ final class Tally: Sendable {
         case tenant = "tenants"
         case imported = "imports"
         case backup = "checked backups"
+        case sessionList = "lists of sessions"
     }
 
     /// The measurements since the last sample.

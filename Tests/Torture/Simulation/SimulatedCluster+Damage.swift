@@ -152,6 +152,7 @@ extension SimulatedCluster {
         }
         guard voters.count(where: { $0 != guest }) >= 3 else { return }
         self.trace("node \(guest) is removed")
+        if self.run.nextNumber().isMultiple(of: 2) { try await self.removeWhileRunning(guest) }
         self.machines[guest]!.isWanted = false
         self.kill(guest)
         while (try? await self.administration.statusWithLeader()).map({ $0.member(named: "\(guest)") != nil }) ?? true {

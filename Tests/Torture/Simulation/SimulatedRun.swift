@@ -72,6 +72,9 @@ struct SimulatedRun: Sendable {
                     group.addTask { await own.run(workload, seed: self.seed, run: self.run) }
                 }
                 for number in 1...3 { group.addTask { try await self.runTenant(number, client) } }
+                group.addTask {
+                    try await SimulatedOperator(client: client, cluster: self.cluster).run(seed: ~self.seed)
+                }
                 group.addTask { while !self.run.isOver { try await self.checkDurability(client) } }
                 try await self.injectFaults(client)
                 try Data().write(to: URL(filePath: self.files.endOfWrites))

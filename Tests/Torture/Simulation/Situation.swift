@@ -4,12 +4,14 @@ enum Situation: String, CaseIterable, Sendable {
     case ambush, lostUnsyncedData, powerFailureOfAll, checkedDisks, importedTenant, deletedTenant, vacuumedTenant,
         checkedBackup, restoredMoment
     case damageOnSeveralNodes, damageOnAllNodes, lostDatabase
+    case endedSession, endedWriter
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
     case droppedFromLog, fullLog, failedCheckpoint, postponedEntry, stalledLeader, timedOutCommit
     case repairedDatabase, replacedData, returnedVote, failedStorage
+    case noticedRemoval, slowStatement
 
     /// A part of the message with which a node reports the situation.
     var message: String? {
@@ -20,6 +22,9 @@ enum Situation: String, CaseIterable, Sendable {
             .fullDisksOfAll,
             .lossOfOtherDisks, .unknownOutcome:
             nil
+        case .endedSession, .endedWriter: nil
+        case .noticedRemoval: "This node was removed"
+        case .slowStatement: "A statement is slow"
         case .tornLog: "Removed an incomplete write"
         case .joined: "A member has joined"
         case .left: "A member has left"
