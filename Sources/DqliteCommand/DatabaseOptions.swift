@@ -205,9 +205,14 @@ struct DatabaseFailure: Error, CustomStringConvertible {
     /// The state of each node, if no leader was found.
     var causes: [String] = []
 
-    var description: String {
+    /// The description without the outcome.
+    var message: String {
         var message = Terminal.safe(self.error.server?.message ?? self.error.message ?? "\(self.error.code)")
         for cause in self.causes { message += "\n  " + Terminal.safe(cause) }
-        return self.error.outcome == .unknown ? message + "; the changes may or may not be committed" : message
+        return message
+    }
+
+    var description: String {
+        self.message + (self.error.outcome == .unknown ? "; the changes may or may not be committed" : "")
     }
 }

@@ -18,4 +18,8 @@ struct DqliteCommand: AsyncParsableCommand {
             SQLCommand.self, BackupCommand.self, RestoreCommand.self, ImportCommand.self, InspectCommand.self,
             VerifyCommand.self, SalvageCommand.self, RecoverCommand.self, UpgradeCommand.self, QueriesCommand.self,
         ])
+
+    static func main() async {
+        await self.main(SQLCommand.protectingComment(in: Array(CommandLine.arguments.dropFirst())))
+    }
 }

@@ -7,7 +7,8 @@ struct SQLCommand: AsyncParsableCommand {
         commandName: "sql",
         abstract: "Run SQL statements in a database of a running cluster.",
         discussion: """
-            On a terminal and without statements, this is a shell; enter .help there.
+            On a terminal and without statements, this is a shell; enter .help there. Its commands, such as .import \
+            for CSV files and .dump, also work in scripts and as the argument.
 
             The format tsv prints rows as tab-separated text, after a line with the names of the columns. NULL is \
             printed as NULL, and a BLOB as x'…'. In text, \\t, \\n, \\r, and \\\\ stand for a tab, a line feed, a \
@@ -19,6 +20,9 @@ struct SQLCommand: AsyncParsableCommand {
             With --watch, an empty line follows each result, except in JSON, which has one line for each result.
             """)
 
+    /// The most input that the command keeps, to begin again if the leader rejects the first statement.
+    private static let maximumRepeatedInput = 16 << 20
+
     @OptionGroup var database: DatabaseOptions
 
     @Argument(help: "The statements, separated by semicolons. Without them, the command reads standard input.")
@@ -26,6 +30,9 @@ struct SQLCommand: AsyncParsableCommand {
 
     @Option(help: "How to print rows. The default is table on a terminal, and tsv elsewhere.")
     var format: OutputFormat?
+
+    @Flag(help: "Omit the line with the names of the columns.")
+    var noHeader = false
 
     @Flag(help: "Print CSV without the apostrophe that keeps a spreadsheet from running text as a formula.")
     var raw = false
@@ -43,7 +50,8 @@ struct SQLCommand: AsyncParsableCommand {
     var formatter: CellFormatter {
         let isTerminal = Terminal.isOutput
         return CellFormatter(
-            format: self.format ?? (isTerminal ? .table : .tsv), isRaw: self.raw, isTerminal: isTerminal)
+            format: self.format ?? (isTerminal ? .table : .tsv), isRaw: self.raw, isTerminal: isTerminal,
+            showsHeader: !self.noHeader)
     }
 
     func validate() throws {
@@ -64,9 +72,9 @@ struct SQLCommand: AsyncParsableCommand {
             return try await shell.run()
         }
         var last: ScriptRunner?
-        var input: [UInt8] = []
+        var input: [UInt8]? = []
         try await DatabaseFailure.repeatingOnce {
-            await last?.isUntouched ?? false
+            await last?.isUntouched == true && input != nil
         } _: {
             try await self.withRunner(formatter: self.formatter) { runner in
                 last = runner
@@ -75,14 +83,16 @@ struct SQLCommand: AsyncParsableCommand {
         }
     }
 
-    /// - Parameter input: The bytes of standard input that were read before any statement had an effect.
-    private func runScript(with runner: ScriptRunner, after input: inout [UInt8]) async throws {
+    /// - Parameter input: The bytes of standard input that were read before any statement had an effect, or `nil` if
+    ///   they are not kept.
+    private func runScript(with runner: ScriptRunner, after input: inout [UInt8]?) async throws {
         if let sql = self.sql {
             try await Self.run(argument: sql, with: runner)
         } else {
-            if !input.isEmpty { try await runner.run(input) }
-            while case let bytes = try await StandardStreams.input(), !bytes.isEmpty {
-                if await runner.isUntouched { input += bytes } else { input = [] }
+            if let input, !input.isEmpty { try await runner.run(input) }
+            while await !runner.hasQuit, case let bytes = try await StandardStreams.input(), !bytes.isEmpty {
+                let isKept = await runner.isUntouched && (input?.count ?? 0) + bytes.count <= Self.maximumRepeatedInput
+                if isKept { input? += bytes } else { input = nil }
                 try await runner.run(bytes)
             }
             try await runner.run([], isLast: true)
@@ -108,6 +118,21 @@ struct SQLCommand: AsyncParsableCommand {
         }
     }
 
+    /// Moves SQL that begins with a comment behind `--`, where it is not taken for an option.
+    static func protectingComment(in arguments: [String]) -> [String] {
+        func isSQL(_ argument: String) -> Bool {
+            let hasSpace = argument.prefix { $0 != "=" }.contains(where: \.isWhitespace)
+            return argument.hasPrefix("-- ")
+                || (argument.hasPrefix("--") && hasSpace && argument.contains(where: \.isNewline))
+        }
+        guard arguments.first == "sql", !arguments.contains("--"), let index = arguments.firstIndex(where: isSQL) else {
+            return arguments
+        }
+        var others = arguments
+        let sql = others.remove(at: index)
+        return others + ["--", sql]
+    }
+
     /// Returns the original bytes of an argument, in which Swift has replaced invalid UTF-8.
     private static func bytes(ofArgument sql: String) -> [UInt8] {
         let arguments = (0..<Int(CommandLine.argc)).compactMap { CommandLine.unsafeArgv[$0] }.map { start in
@@ -121,7 +146,7 @@ struct SQLCommand: AsyncParsableCommand {
         do throws(ScriptFailure) {
             try await runner.run(self.bytes(ofArgument: sql), isLast: true)
         } catch var failure {
-            if !sql.utf8.contains(UInt8(ascii: "\n")) { failure.location = nil }
+            if failure.file == nil, !sql.utf8.contains(UInt8(ascii: "\n")) { failure.location = nil }
             throw failure
         }
     }

@@ -15,6 +15,9 @@ struct ScriptStatement {
         self.keyword = Self.keyword(of: text.utf8)
     }
 
+    /// Whether this is a ``ShellCommand``.
+    var isCommand: Bool { self.text.utf8.first?.beginsCommand == true }
+
     static func keyword(of text: some Collection<UInt8>) -> String {
         String(decoding: text.prefix(while: \.isLetter).map { $0 & ~0x20 }, as: UTF8.self)
     }
@@ -106,7 +109,7 @@ struct StatementSplitter {
             self.scanner.scan(byte)
             return false
         }
-        if self.text[start] == UInt8(ascii: ".") { return byte == UInt8(ascii: "\n") }
+        if self.text[start].beginsCommand { return byte == UInt8(ascii: "\n") }
         self.scanner.scan(byte)
         // The first token may turn out to be a comment or a byte order mark.
         let length = self.position - start
@@ -147,5 +150,6 @@ struct StatementSplitter {
 extension UInt8 {
     var isLetter: Bool { self | 0x20 >= UInt8(ascii: "a") && self | 0x20 <= UInt8(ascii: "z") }
     var isDigit: Bool { self >= UInt8(ascii: "0") && self <= UInt8(ascii: "9") }
+    var beginsCommand: Bool { self == UInt8(ascii: ".") || self == UInt8(ascii: "\\") }
     var isSpace: Bool { self == UInt8(ascii: " ") || (self >= 9 && self <= 13) }
 }

@@ -39,6 +39,12 @@ struct Node {
         try await self.run(self.command(database) + arguments, input: input)
     }
 
+    /// Writes a file, and returns its path.
+    func file(_ name: String, _ text: String, encoding: String.Encoding = .utf8) throws -> String {
+        try #require(text.data(using: encoding)).write(to: URL(filePath: self.folder + "/" + name))
+        return self.folder + "/" + name
+    }
+
     /// Runs the command with Bash, which receives it as `"$@"`.
     func bash(_ script: String) async throws -> Ended {
         try await self.run(["/bin/bash", "-c", script, "bash"] + self.command())

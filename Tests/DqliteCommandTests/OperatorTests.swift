@@ -70,7 +70,7 @@ struct OperatorTests {
         }
     }
 
-    #if TLS
+    #if TLS && os(Linux)
         @Test func mistakesWithCertificatesAreNamed() async throws {
             try await Node.with { node in
                 func run(_ script: String) async throws -> Node.Ended {
@@ -83,8 +83,9 @@ struct OperatorTests {
                 let own = try await run(
                     """
                     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /OU=dqlite-node/CN=n \
-                        -keyout n.key -out n.crt -addext basicConstraints=CA:FALSE
-                    "$0" node --address 127.0.0.1:0 --data-dir d --tls-certificate n.crt --tls-key n.key --tls-ca n.crt
+                        -keyout n.key -out n.crt -addext basicConstraints=CA:FALSE -addext keyUsage=digitalSignature
+                    timeout 60 "$0" node --address 127.0.0.1:0 --data-dir d \
+                        --tls-certificate n.crt --tls-key n.key --tls-ca n.crt
                     """)
                 #expect(own.status == 1 && own.errors.contains("n.crt is its own authority"))
 

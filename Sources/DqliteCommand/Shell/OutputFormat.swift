@@ -4,7 +4,16 @@ import NIOCore
 
 /// How `dqlite sql` prints rows.
 enum OutputFormat: String, CaseIterable, ExpressibleByArgument {
-    case tsv, table, json, csv
+    case tsv, table, json, csv, list, line
+
+    /// Also accepts the names that `sqlite3` has for similar formats.
+    init?(mode: String) {
+        let similar: [String: Self] = [
+            "tabs": .tsv, "column": .table, "columns": .table, "box": .table, "lines": .line,
+        ]
+        guard let format = Self(rawValue: mode.lowercased()) ?? similar[mode.lowercased()] else { return nil }
+        self = format
+    }
 }
 
 /// Turns names and values into the cells of a format.
@@ -13,6 +22,27 @@ struct CellFormatter {
     /// Whether CSV keeps text that a spreadsheet would run as a formula, and bytes that are not UTF-8.
     let isRaw: Bool
     let isTerminal: Bool
+    var showsHeader = true
+    /// Whether the duration of a statement follows its result.
+    var showsTime = false
+    /// The separator of `csv` and `list`, or `nil` for their usual ones.
+    var separator: UInt8?
+
+    /// The byte between the cells of a line.
+    var cellSeparator: UInt8 {
+        switch self.format {
+        case .csv: self.separator ?? UInt8(ascii: ",")
+        case .list: self.separator ?? UInt8(ascii: "|")
+        case .tsv, .table, .json, .line: UInt8(ascii: "\t")
+        }
+    }
+
+    /// Returns plain text. On a terminal, only its line breaks and tabs take effect.
+    func lines(_ bytes: [UInt8]) -> [UInt8] {
+        guard self.isTerminal else { return bytes }
+        let scalars = Self.readable(bytes).replacing("\r\n", with: "\n").unicodeScalars
+        return scalars.flatMap { ($0 == "\n" || $0 == "\t" ? String($0) : Terminal.safe(String($0))).utf8 }
+    }
 
     func cell(_ cell: DqliteCell) -> [UInt8] {
         let isJSON = self.format == .json
@@ -25,13 +55,14 @@ struct CellFormatter {
         // JSON has no infinity. Parsers round this number to it.
         case .real(let number)? where isJSON && number.isInfinite: return Array((number < 0 ? "-9e999" : "9e999").utf8)
         case .real(let number)?: return Array("\(number)".utf8)
-        default: return self.format == .csv ? [] : Array((isJSON ? "null" : "NULL").utf8)
+        default: return self.format == .csv || self.format == .list ? [] : Array((isJSON ? "null" : "NULL").utf8)
         }
     }
 
     func text(_ bytes: [UInt8]) -> [UInt8] {
         switch self.format {
-        case .table: return Array(Terminal.safe(Self.readable(bytes)).utf8)
+        case .list: return self.printable(bytes)
+        case .table, .line: return Array(Terminal.safe(Self.readable(bytes)).utf8)
         case .json:
             let text = String(validating: bytes, as: UTF8.self)
             return Array((text.map(Self.json) ?? #"{"text":"\#(Self.hex(bytes))"}"#).utf8)
@@ -51,7 +82,8 @@ struct CellFormatter {
             var text = self.isRaw && !self.isTerminal ? bytes : self.printable(bytes)
             if !self.isRaw, Self.mayBeFormula(text) { text.insert(UInt8(ascii: "'"), at: 0) }
             // Quotes distinguish empty text from NULL. Some spreadsheets also split cells at semicolons and tabs.
-            guard text.isEmpty || text.contains(where: "\",;\t\r\n".utf8.contains) else { return text }
+            guard text.isEmpty || text.contains(where: { "\",;\t\r\n".utf8.contains($0) || $0 == self.separator })
+            else { return text }
             let quote = UInt8(ascii: "\"")
             return [quote] + text.replacing([quote], with: [quote, quote]) + [quote]
         }
@@ -94,7 +126,7 @@ struct CellFormatter {
         return result + "\""
     }
 
-    private static func hex(_ bytes: some Sequence<UInt8>) -> String {
+    static func hex(_ bytes: some Sequence<UInt8>) -> String {
         let digits = Array("0123456789abcdef".utf8)
         var text: [UInt8] = []
         for byte in bytes {

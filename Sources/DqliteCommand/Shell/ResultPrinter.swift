@@ -22,7 +22,11 @@ struct ResultPrinter {
         self.rowSeparator = breaksJSON ? ",\n" : ","
         self.formatter = formatter
         self.names = (formatter.format == .json ? Self.unique(columns) : columns).map { formatter.text(Array($0.utf8)) }
-        if formatter.format == .json { self.output += "[".utf8 } else { self.add(self.names) }
+        if formatter.format == .json {
+            self.output += "[".utf8
+        } else if formatter.showsHeader, formatter.format != .line {
+            self.add(self.names)
+        }
     }
 
     mutating func print(_ row: DqliteRow) throws(ScriptFailure) {
@@ -38,16 +42,24 @@ struct ResultPrinter {
         switch self.formatter.format {
         case .json: self.output += (isComplete ? "]\n" : "\n").utf8
         case .table: self.releaseTable()
-        case .tsv, .csv: break
+        case .tsv, .csv, .list, .line: break
         }
         try self.flush()
     }
 
     private mutating func add(_ cells: [[UInt8]]) {
         switch self.formatter.format {
-        case .tsv, .csv:
-            self.output += cells.joined(separator: (self.formatter.format == .csv ? "," : "\t").utf8)
+        case .tsv, .csv, .list:
+            self.output += cells.joined(separator: CollectionOfOne(self.formatter.cellSeparator))
             self.output += "\n".utf8
+        case .line:
+            if self.hasRows { self.output += "\n".utf8 }
+            let widths = self.names.map { Terminal.width(of: String(decoding: $0, as: UTF8.self)) }
+            let widest = widths.max() ?? 0
+            for (column, cell) in cells.enumerated() {
+                self.output += repeatElement(UInt8(ascii: " "), count: widest - widths[column])
+                self.output += self.names[column] + Array(" = ".utf8) + cell + [UInt8(ascii: "\n")]
+            }
         case .json:
             self.output += (self.hasRows ? self.rowSeparator + "{" : "{").utf8
             self.output += zip(self.names, cells).map { $0 + [UInt8(ascii: ":")] + $1 }.joined(separator: ",".utf8)
@@ -67,7 +79,7 @@ struct ResultPrinter {
     private mutating func releaseTable() {
         guard self.widths == nil else { return }
         let widths = Terminal.widths(of: self.held).map { min($0, Self.maximumWidth) }
-        self.held.insert(widths.map { String(repeating: "-", count: $0) }, at: 1)
+        if self.formatter.showsHeader { self.held.insert(widths.map { String(repeating: "-", count: $0) }, at: 1) }
         for row in self.held { self.output += Terminal.line(row, widths: widths).utf8 }
         (self.widths, self.held) = (widths, [])
     }

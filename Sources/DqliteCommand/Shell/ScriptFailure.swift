@@ -4,6 +4,12 @@ import DqliteClient
 struct ScriptFailure: Error, CustomStringConvertible {
     var message: String
     var location: String?
+    /// The file of `.read` or `.import` that contains the location.
+    var file: String?
+    /// Whether the state of the session is unknown, whatever the cause is.
+    var endsSession = false
+    /// Whether the failed command certainly has changed nothing.
+    var isUndone = false
     /// Further facts for the user, such as the state of the transaction.
     var notes: [String] = []
     /// The error of the client, or `nil` if the command itself has found the problem.
@@ -18,6 +24,8 @@ struct ScriptFailure: Error, CustomStringConvertible {
 
     /// Messages and statements can contain stored text, so the description escapes control characters.
     var description: String {
-        ([self.message, self.location].compactMap { $0 } + self.notes).map(Terminal.safe).joined(separator: "\n  ")
+        let place = [self.file, self.location].compactMap { $0 }.joined(separator: ", ")
+        return ([self.message] + (place.isEmpty ? [] : [place]) + self.notes).map(Terminal.safe)
+            .joined(separator: "\n  ")
     }
 }

@@ -4,9 +4,9 @@ import NIOCore
 
 /// Runs the input of `dqlite sql` in one session, and prints the results.
 actor ScriptRunner {
-    /// The node has its own limit for the duration of statements.
-    private static let options = DqliteCallOptions(timeout: .seconds(24 * 3600))
-    private static let savepoint = "\"dqlite sql\""
+    private static let options = ShellSession.options
+    /// The most files that `.read` can have open.
+    private static let maximumDepth = 16
     /// Fewer statements are not worth a batch.
     private static let minimumBatch = 8
 
@@ -25,6 +25,10 @@ actor ScriptRunner {
     private(set) var isUntouched = true
     /// Whether the input has begun a transaction and not ended it, even if its statements failed or were skipped.
     private(set) var expectsTransaction = false
+    /// Whether `.quit` has ended the input.
+    private(set) var hasQuit = false
+    /// The number of files that `.read` has open.
+    private var depth = 0
 
     init(connection: DqliteConnection, database: String, formatter: CellFormatter, splitsTransactions: Bool) {
         self.connection = connection
@@ -35,6 +39,9 @@ actor ScriptRunner {
 
     var isInStatement: Bool { self.splitter.isIncomplete }
     var isInTransaction: Bool { self.transaction.begin != nil }
+    private var session: ShellSession {
+        ShellSession(connection: self.connection, isInTransaction: self.isInTransaction)
+    }
     var absence: String { "the database \"\(self.database)\" does not exist" }
 
     /// Runs all statements that the bytes complete.
@@ -42,12 +49,8 @@ actor ScriptRunner {
     /// - Parameter isLast: Whether the input ends here. It is an error if it leaves a transaction open.
     func run(_ bytes: [UInt8], isLast: Bool = false) async throws(ScriptFailure) {
         do throws(ScriptFailure) {
-            self.splitter.append(bytes)
-            while let statement = try self.splitter.next() { try await self.run(statement) }
-            if isLast, let statement = try self.splitter.finish() { try await self.run(statement) }
-            // More input may take long to arrive.
-            try await self.sendBatch()
-            if isLast, let begin = self.transaction.begin {
+            try await self.runStatements(in: bytes, isLast: isLast)
+            if isLast || self.hasQuit, let begin = self.transaction.begin {
                 throw ScriptFailure(
                     "the input ends before the COMMIT of this transaction, so it was rolled back", at: begin.location)
             }
@@ -59,6 +62,22 @@ actor ScriptRunner {
                 failure.notes.append(self.absence)
             }
             throw failure
+        }
+    }
+
+    private func runStatements(in bytes: [UInt8], isLast: Bool) async throws(ScriptFailure) {
+        self.splitter.append(bytes)
+        while !self.hasQuit, let statement = try await self.nextStatement() { try await self.run(statement) }
+        if isLast, !self.hasQuit, let statement = try self.splitter.finish() { try await self.run(statement) }
+        // More input may take long to arrive.
+        try await self.sendBatch()
+    }
+
+    private func nextStatement() async throws(ScriptFailure) -> ScriptStatement? {
+        do throws(ScriptFailure) { return try self.splitter.next() } catch {
+            // The user of the shell can still commit the statements before the error.
+            try await self.sendBatch()
+            throw error
         }
     }
 
@@ -117,14 +136,15 @@ actor ScriptRunner {
 
     private func run(_ statement: ScriptStatement) async throws(ScriptFailure) {
         (self.hasStatements, self.last) = (true, statement)
+        if statement.isCommand { return try await self.runCommand(statement) }
         guard try self.admit(statement) else { return }
         // Outside of a transaction, each statement is a commit of its own.
-        if self.isInTransaction, self.batch.add(statement) {
+        if self.isInTransaction, !self.formatter.showsTime, self.batch.add(statement) {
             if self.batch.isFull { try await self.sendBatch() }
         } else {
             try await self.sendBatch()
             try await self.check(statement)
-            try await self.send(statement)
+            try await self.timed { () async throws(ScriptFailure) in try await self.send(statement) }
         }
         self.transaction.note(statement)
         if statement.keyword == "RELEASE", self.transaction.begin?.keyword == "SAVEPOINT" {
@@ -144,8 +164,7 @@ actor ScriptRunner {
     private func admit(_ statement: ScriptStatement) throws(ScriptFailure) -> Bool {
         let hasFailed = self.expectsTransaction && !self.isInTransaction
         self.expectsTransaction = TransactionSplitter.isOpen(after: statement) ?? (hasFailed || self.isInTransaction)
-        let isCommand = statement.text.utf8.first == UInt8(ascii: ".")
-        guard hasFailed, !isCommand, !["BEGIN", "SELECT", "VALUES"].contains(statement.keyword) else { return true }
+        guard hasFailed, !["BEGIN", "SELECT", "VALUES"].contains(statement.keyword) else { return true }
         if TransactionSplitter.rollsBack(statement) { return false }
         throw ScriptFailure(
             self.expectsTransaction
@@ -176,10 +195,6 @@ actor ScriptRunner {
     private func send(_ statement: ScriptStatement) async throws(ScriptFailure) {
         var printer: ResultPrinter?
         do {
-            if statement.text.utf8.first == UInt8(ascii: ".") {
-                self.isUntouched = false
-                return try await self.runCommand(statement)
-            }
             let rows = try await self.connection.query(DqliteQuery(unsafeSQL: statement.text), options: Self.options)
             self.isUntouched = false
             if rows.columns.count > 0 {
@@ -191,6 +206,9 @@ actor ScriptRunner {
                 try printer?.print(row)
             }
             try printer?.finish(isComplete: true)
+            if printer == nil, self.formatter.isTerminal, ["UPDATE", "DELETE", "WITH"].contains(statement.keyword) {
+                await self.reportChanges()
+            }
         } catch let error as DqliteError {
             try? printer?.finish(isComplete: false)
             var failure = ScriptFailure(error, at: statement.location)
@@ -211,17 +229,23 @@ actor ScriptRunner {
             for statement in batch.statements { try await self.send(statement) }
             return
         }
-        do throws(DqliteError) {
-            try await self.execute("SAVEPOINT \(Self.savepoint);\(batch.sql);RELEASE \(Self.savepoint)")
-        } catch {
-            // To find the line, undo the batch and run its statements one by one. This is impossible if the error has
-            // ended the transaction, and with it the savepoint.
-            let undo = "ROLLBACK TO \(Self.savepoint);RELEASE \(Self.savepoint)"
-            guard error.code == .sqlite, !error.isBusy, (try? await self.execute(undo)) != nil else {
-                throw ScriptFailure(error, at: "lines \(first.line) to \(last.line)")
-            }
-            for statement in batch.statements { try await self.send(statement) }
-        }
+        let query = DqliteQuery(unsafeSQL: batch.sql)
+        if try await self.session.attempt(query, at: "lines \(first.line) to \(last.line)") { return }
+        for statement in batch.statements { try await self.send(statement) }
+    }
+
+    /// Shows how many rows the last statement has changed, which reveals a missing WHERE.
+    private func reportChanges() async {
+        // An error here must not suggest that the statement has failed.
+        guard let count = try? await self.session.texts("SELECT CAST(changes() AS TEXT)").first?.first else { return }
+        StandardStreams.report("\(count) \(count == "1" ? "row" : "rows") changed")
+    }
+
+    private func timed(_ body: () async throws(ScriptFailure) -> Void) async throws(ScriptFailure) {
+        let start = ContinuousClock.now
+        try await body()
+        guard self.formatter.showsTime else { return }
+        StandardStreams.report("Time: \(((ContinuousClock.now - start) / .microseconds(100)).rounded() / 10) ms")
     }
 
     private func execute(_ sql: String) async throws(DqliteError) {
@@ -230,56 +254,97 @@ actor ScriptRunner {
 
     // MARK: Commands
 
-    /// The commands that begin with a dot.
-    private static let help = """
-        .tables [PATTERN]  List the tables and views. The pattern is that of LIKE.
-        .schema [PATTERN]  Show the statements that create them, with their indexes and triggers.
-        .format FORMAT     Print rows as table, tsv, json, or csv.
-        .help              Show this text.
-        .quit              Leave the shell, like Ctrl-D. Ctrl-C interrupts a statement.
-
-        """
-
-    private func runCommand(_ command: ScriptStatement) async throws {
-        let words = command.text.split(maxSplits: 1) { $0.isWhitespace || $0 == ";" }
-        var argument = words.dropFirst().first?.drop { $0.isWhitespace } ?? ""
-        while let last = argument.last, last.isWhitespace || last == ";" { argument.removeLast() }
-        if let quote = argument.first, "'\"".contains(quote), argument.dropFirst().last == quote {
-            argument = argument.dropFirst().dropLast()
+    private func runCommand(_ statement: ScriptStatement) async throws(ScriptFailure) {
+        try await self.sendBatch()
+        self.isUntouched = false
+        do throws(ScriptFailure) {
+            let command = try ShellCommand(statement.text)
+            if command.name == .import { _ = try self.admit(statement) }
+            try await self.run(command)
+        } catch var failure {
+            if failure.file == nil { failure.location = statement.location }
+            throw failure
         }
-        let pattern = argument.isEmpty ? "%" : String(argument)
-        switch words.first {
-        case ".tables":
+    }
+
+    private func run(_ command: ShellCommand) async throws(ScriptFailure) {
+        let (arguments, pattern) = (command.arguments, command.pattern)
+        switch command.name {
+        case .tables:
             try await self.printLines(
                 """
                 SELECT name FROM (SELECT * FROM sqlite_schema UNION ALL SELECT * FROM sqlite_temp_schema)
                 WHERE type IN ('table', 'view') AND name LIKE \(pattern) AND name NOT GLOB 'sqlite_*' ORDER BY name
                 """)
-        case ".schema":
+        case .schema:
             try await self.printLines(
                 """
                 SELECT sql || ';' FROM (SELECT * FROM sqlite_schema UNION ALL SELECT * FROM sqlite_temp_schema)
                 WHERE (tbl_name LIKE \(pattern) OR name LIKE \(pattern)) AND name NOT GLOB 'sqlite_*'
                 """)
-        case ".format":
-            guard let format = OutputFormat(rawValue: String(argument)) else {
-                throw ScriptFailure("the format must be table, tsv, json, or csv", at: command.location)
+        case .indexes:
+            try await self.printLines(
+                """
+                SELECT name FROM (SELECT * FROM sqlite_schema UNION ALL SELECT * FROM sqlite_temp_schema)
+                WHERE type = 'index' AND tbl_name LIKE \(pattern) ORDER BY name
+                """)
+        case .mode where arguments.isEmpty: try StandardStreams.output(Array("\(self.formatter.format)\n".utf8))
+        case .mode, .format:
+            guard arguments.count == 1, let format = OutputFormat(mode: arguments[0]) else {
+                throw ScriptFailure("the format must be table, tsv, csv, json, list, or line")
             }
-            self.formatter.format = format
-        case ".help": try StandardStreams.output(Array(Self.help.utf8))
-        default: throw ScriptFailure("unknown command; .help lists the commands of the shell", at: command.location)
+            (self.formatter.format, self.formatter.separator) = (format, nil)
+        case .headers: self.formatter.showsHeader = try command.isOn(current: self.formatter.showsHeader)
+        case .timer: self.formatter.showsTime = try command.isOn(current: self.formatter.showsTime)
+        case .separator:
+            self.formatter.separator = try ShellCommand.separator(arguments.count == 1 ? arguments[0] : nil)
+        case .read:
+            guard arguments.count == 1 else { throw ScriptFailure("write .read FILE, with quotes if it has spaces") }
+            try await self.read(arguments[0])
+        case .dump: try await DatabaseDump(arguments: arguments, formatter: self.formatter).run(in: self.session)
+        case .import:
+            let file = try CSVImport(arguments: arguments, separator: self.formatter.separator)
+            try await self.timed { () async throws(ScriptFailure) in
+                let count = try await file.run(in: self.session)
+                if self.formatter.isTerminal {
+                    StandardStreams.report("\(count) \(count == 1 ? "row" : "rows") imported")
+                }
+            }
+        case .help: try StandardStreams.output(Array(ShellCommand.help.utf8))
+        case .quit, .exit:
+            self.hasQuit = true
+            guard arguments.allSatisfy({ $0 == "0" }) else { throw ScriptFailure("the input ends with a failure") }
         }
     }
 
-    /// Prints the first column as plain text. On a terminal, only its line breaks and tabs take effect.
-    private func printLines(_ query: DqliteQuery) async throws {
-        for try await row in try await self.connection.query(query, options: Self.options) {
-            var text = Array(row.first?.bytes?.readableBytesView ?? ByteBufferView())
-            if self.formatter.isTerminal {
-                let scalars = CellFormatter.readable(text).replacing("\r\n", with: "\n").unicodeScalars
-                text = scalars.flatMap { ($0 == "\n" || $0 == "\t" ? String($0) : Terminal.safe(String($0))).utf8 }
+    /// Runs a file up to its end, its `.quit`, or its first error.
+    private func read(_ path: String) async throws(ScriptFailure) {
+        guard self.depth < Self.maximumDepth else {
+            throw ScriptFailure("more than \(Self.maximumDepth) files read each other")
+        }
+        let outer = self.splitter
+        (self.splitter, self.depth) = (StatementSplitter(), self.depth + 1)
+        defer { (self.splitter, self.depth, self.hasQuit) = (outer, self.depth - 1, false) }
+        do throws(ScriptFailure) {
+            let file = try await InputFile(path: path)
+            var isLast = false
+            while !isLast, !self.hasQuit {
+                let bytes = try await file.read()
+                isLast = bytes.isEmpty
+                try await self.runStatements(in: bytes, isLast: isLast)
             }
-            try StandardStreams.output(text + [UInt8(ascii: "\n")])
+        } catch var failure {
+            failure.file = failure.file ?? path
+            throw failure
+        }
+    }
+
+    /// Prints the first column as plain text.
+    private func printLines(_ query: DqliteQuery) async throws(ScriptFailure) {
+        let formatter = self.formatter
+        try await self.session.forEachRow(of: query) { @Sendable row throws(ScriptFailure) in
+            let text = Array(row.first?.bytes?.readableBytesView ?? ByteBufferView())
+            try StandardStreams.output(formatter.lines(text + [UInt8(ascii: "\n")]))
         }
     }
 }

@@ -38,8 +38,10 @@ struct Shell {
             var line: [UInt8]?
             switch await StandardStreams.blocking({ [editor] in editor.read(prompt: prompt) }) {
             case .line(let bytes):
+                // Users of psql type these words without a dot.
                 let word = String(decoding: bytes.filter { !$0.isSpace && $0 != UInt8(ascii: ";") }, as: UTF8.self)
-                if isInStatement || (word != ".quit" && word != ".exit") { line = bytes + [UInt8(ascii: "\n")] }
+                let isCommand = !isInStatement && ["quit", "exit", "help"].contains(word)
+                line = (isCommand ? Array(".\(word)".utf8) : bytes) + [UInt8(ascii: "\n")]
             case .end:
                 StandardStreams.report("")
                 // The rest of the statement could have been its WHERE clause.
@@ -55,7 +57,7 @@ struct Shell {
             } catch {
                 self.report(error)
                 self.formatter = await runner.formatter
-                guard line != nil else { return true }
+                guard line != nil, await !runner.hasQuit else { return true }
                 var hasDropped = await runner.skip([])
                 let hasSession = await Self.recover(runner, from: error)
                 if await !runner.isInTransaction || !hasSession {
@@ -74,22 +76,24 @@ struct Shell {
                 }
                 if !hasSession { return false }
             }
-            if line == nil { return true }
+            if await runner.hasQuit || line == nil { return true }
         }
     }
 
     private mutating func report(_ error: any Error) {
         self.hasFailed = true
         var failure = error as? ScriptFailure ?? ScriptFailure("\(error)")
-        failure.location = nil
+        if failure.file == nil { failure.location = nil }
         if failure.cause?.code == .cancelled {
-            failure.message = "interrupted; if the statement writes, it may have finished"
+            failure.message =
+                "interrupted" + (failure.isUndone ? "" : "; if the statement writes, it may have finished")
         }
         StandardStreams.report("Error: \(failure)")
     }
 
     /// Prepares for the next line after an error. Returns `false` if the session is lost.
     private static func recover(_ runner: ScriptRunner, from error: any Error) async -> Bool {
+        if (error as? ScriptFailure)?.endsSession == true { return false }
         if let code = (error as? ScriptFailure)?.cause?.code, ![.sqlite, .cancelled, .rowTooLarge].contains(code) {
             return false
         }

@@ -11,14 +11,14 @@ import Dispatch
 
 /// Reads and writes the standard streams. Unlike `readLine` and `print`, it keeps all bytes and reports errors.
 enum StandardStreams {
-    /// Returns the next bytes of standard input, or none at its end.
-    static func input() async throws(ScriptFailure) -> [UInt8] {
+    /// Returns the next bytes of standard input or of another file, or none at its end.
+    static func input(from descriptor: CInt = STDIN_FILENO) async throws(ScriptFailure) -> [UInt8] {
         let result = await self.blocking { () -> Result<[UInt8], ScriptFailure> in
             var bytes = [UInt8](repeating: 0, count: 256 << 10)
             while true {
-                let count = read(STDIN_FILENO, &bytes, 256 << 10)
+                let count = read(descriptor, &bytes, 256 << 10)
                 if count >= 0 { return .success(Array(bytes[..<count])) }
-                if let reason = self.failure(of: STDIN_FILENO, awaiting: POLLIN) {
+                if let reason = self.failure(of: descriptor, awaiting: POLLIN) {
                     return .failure(ScriptFailure("cannot read the input: \(reason)"))
                 }
             }

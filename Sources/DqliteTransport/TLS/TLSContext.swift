@@ -90,8 +90,8 @@ package final class TLSContext: Sendable {
             // Such a node would reject everyone.
             if !isTrusted, roots.allSatisfy({ $0 == chain[0] }) {
                 throw TLSFailure(
-                    "\(paths.certificate) is its own authority, but its extensions, such as CA:FALSE, forbid that; "
-                        + "create an authority and a certificate with \"dqlite certificates\"")
+                    "\(paths.certificate) is its own authority, but its extensions forbid that, such as a key usage "
+                        + "without keyCertSign; create an authority and a certificate with \"dqlite certificates\"")
             }
         }
 

@@ -105,7 +105,11 @@
                 }
                 try await Self.underLoad(cluster, isEncrypted: true) {
                     for (step, command) in [
-                        "dqlite certificates tls --renew", "dqlite certificates tls --new-authority",
+                        """
+                        dqlite certificates tls --renew \
+                        --nodes 10.0.0.1:9001,10.0.0.2:9001,10.0.0.3:9001,10.0.0.4:9001
+                        """,
+                        "dqlite certificates tls --new-authority",
                         "dqlite certificates tls --renew", "dqlite certificates tls --drop-old-authorities",
                     ].enumerated() {
                         try await run(command)

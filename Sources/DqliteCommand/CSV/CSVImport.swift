@@ -1,0 +1,136 @@
+import DqliteClient
+
+/// The command `.import`, which inserts the rows of a CSV file into a table.
+struct CSVImport {
+    private static let usage = "write .import [OPTION…] FILE TABLE; .help lists the options"
+    /// The limits of one statement. SQLite allows 32,766 parameters.
+    private static let batch = (rows: 1000, cells: 16384, bytes: 1 << 20)
+
+    let path: String
+    let table: String
+    private var separator: UInt8?
+    private var encoding: TextDecoder.Encoding?
+    private var rowsToSkip = 0
+    private var mayHaveHeader = true
+    /// The text that stands for NULL, unless it is in quotes.
+    private var null: String?
+
+    /// - Parameter separator: The separator of `.separator`, which an option overrides.
+    init(arguments: [String], separator: UInt8?) throws(ScriptFailure) {
+        var (rest, names) = (arguments[...], [String]())
+        var (separator, encoding, null) = (separator, TextDecoder.Encoding?.none, String?.none)
+        var (rowsToSkip, mayHaveHeader) = (0, true)
+        while let word = rest.popFirst() {
+            // sqlite3 accepts options with one dash too.
+            switch word.hasPrefix("-") ? String(word.drop { $0 == "-" }) : nil {
+            case nil: names.append(word)
+            case "csv", "v": break
+            case "no-header": mayHaveHeader = false
+            case "separator": separator = try ShellCommand.separator(rest.popFirst())
+            case "null" where !rest.isEmpty: null = rest.popFirst()
+            case "skip":
+                guard let count = rest.popFirst().flatMap({ Int($0) }), count >= 0 else {
+                    throw ScriptFailure("--skip needs a number of rows")
+                }
+                rowsToSkip = count
+            case "encoding":
+                encoding = rest.popFirst().flatMap(TextDecoder.Encoding.init)
+                guard encoding != nil else {
+                    throw ScriptFailure("the encoding must be utf-8, utf-16le, utf-16be, or windows-1252")
+                }
+            default: throw ScriptFailure("cannot use the option \(word); \(Self.usage)")
+            }
+        }
+        guard names.count == 2 else { throw ScriptFailure(Self.usage) }
+        (self.path, self.table, self.separator, self.encoding) = (names[0], names[1], separator, encoding)
+        (self.rowsToSkip, self.mayHaveHeader, self.null) = (rowsToSkip, mayHaveHeader, null)
+    }
+
+    /// Imports all rows or none, and returns their number.
+    func run(in session: ShellSession) async throws(ScriptFailure) -> Int {
+        do throws(ScriptFailure) {
+            // A pipe can take long for its first rows, and other writers need not wait for that.
+            var file = try await CSVFile(
+                path: self.path, separator: self.separator, encoding: self.encoding, skipping: self.rowsToSkip)
+            let first = try await file.next()
+            guard !first.isEmpty else { throw ScriptFailure("the file has no rows") }
+            var misfits = CSVMisfits()
+            let count = try await session.atomically(writes: true) { () async throws(ScriptFailure) -> Int in
+                let layout = try await self.layout(for: first, in: session)
+                var (rows, count) = (Array(first.dropFirst(layout.hasHeader ? 1 : 0)), 0)
+                repeat {
+                    for row in rows {
+                        try layout.check(row, separator: file.separator, isEarly: count == 0)
+                        misfits.note(row, layout: layout, null: self.null)
+                    }
+                    try await self.insert(rows[...], layout: layout, in: session)
+                    count += rows.count
+                    rows = try await file.next()
+                } while !rows.isEmpty
+                return count
+            }
+            if let warning = misfits.warning {
+                StandardStreams.report(Terminal.safe("Warning: \(self.path), \(warning)"))
+            }
+            return count
+        } catch var failure {
+            failure.file = self.path
+            if failure.isUndone || failure.cause == nil { failure.notes.append("no row was imported") }
+            throw failure
+        }
+    }
+
+    /// Creates the table if it does not exist.
+    private func layout(for rows: [CSVRow], in session: ShellSession) async throws(ScriptFailure) -> CSVLayout {
+        let columns = try await session.texts(
+            "SELECT name, type FROM pragma_table_xinfo(\(self.table)) WHERE hidden = 0"
+        )
+        .map { CSVLayout.Column(name: $0[0], type: $0[1]) }
+        guard columns.isEmpty else {
+            return try CSVLayout(columns: columns, firstRows: rows, mayHaveHeader: self.mayHaveHeader)
+        }
+        let layout = CSVLayout(newTableFor: rows[0], isHeader: self.mayHaveHeader)
+        let definitions = layout.columns.map { SQLLiteral.name($0.name) + " TEXT" }.joined(separator: ", ")
+        try await session.execute(
+            DqliteQuery(unsafeSQL: "CREATE TABLE \(SQLLiteral.name(self.table)) (\(definitions))"),
+            at: "line \(rows[0].line)")
+        return layout
+    }
+
+    private func insert(_ rows: ArraySlice<CSVRow>, layout: CSVLayout, in session: ShellSession)
+        async throws(ScriptFailure)
+    {
+        var rest = rows
+        let limit = max(1, min(Self.batch.rows, Self.batch.cells / layout.columns.count))
+        while let first = rest.first {
+            var size = 0
+            let batch = rest.prefix(limit).prefix { row in
+                defer { size += row.size }
+                return size < Self.batch.bytes
+            }
+            rest = rest.dropFirst(batch.count)
+            let last = batch.last?.line ?? first.line
+            let lines = batch.count == 1 ? "line \(last)" : "lines \(first.line) to \(last)"
+            guard try await !session.attempt(self.statement(for: batch, layout: layout), at: lines) else { continue }
+            for row in batch {
+                try await session.execute(self.statement(for: [row], layout: layout), at: "line \(row.line)")
+            }
+        }
+    }
+
+    private func statement(for rows: ArraySlice<CSVRow>, layout: CSVLayout) -> DqliteQuery {
+        let count = layout.columns.count
+        var values: [DqliteValue] = []
+        for row in rows {
+            for cell in row.cells[..<count] {
+                values.append(!cell.isQuoted && cell.text == self.null ? .null : .text(cell.text))
+            }
+        }
+        let names = layout.columns.map { SQLLiteral.name($0.name) }.joined(separator: ",")
+        let marks = "(" + repeatElement("?", count: count).joined(separator: ",") + ")"
+        let list = repeatElement(marks, count: rows.count).joined(separator: ",")
+        return DqliteQuery(
+            unsafeSQL: "INSERT INTO \(SQLLiteral.name(self.table)) (\(names)) VALUES \(list)",
+            bindings: DqliteBindings(values))
+    }
+}

@@ -1,0 +1,109 @@
+import DqliteClient
+
+/// The command `.dump`, which prints the SQL that creates one state of the database.
+struct DatabaseDump {
+    private let formatter: CellFormatter
+    private let hasSchema: Bool
+    /// Patterns of `LIKE` for the tables.
+    private let patterns: [String]
+    private var output: [UInt8] = []
+
+    init(arguments: [String], formatter: CellFormatter) throws(ScriptFailure) {
+        let patterns = arguments.filter { $0 != "--data-only" }
+        guard !patterns.contains(where: { $0.hasPrefix("--") }) else {
+            throw ScriptFailure("write .dump [--data-only] [PATTERN…]")
+        }
+        (self.formatter, self.hasSchema) = (formatter, patterns.count == arguments.count)
+        self.patterns = patterns
+    }
+
+    /// After an error, the output lacks its COMMIT, so that nobody can load a part of it by mistake.
+    func run(in session: ShellSession) async throws(ScriptFailure) {
+        var dump = self
+        try await session.atomically(writes: false) { () async throws(ScriptFailure) in
+            try await dump.print(in: session)
+        }
+    }
+
+    private mutating func print(in session: ShellSession) async throws(ScriptFailure) {
+        let objects = try await session.texts(self.listing)
+        guard !objects.isEmpty || self.patterns.isEmpty else { throw ScriptFailure("no table matches the pattern") }
+        if self.hasSchema { try self.add("PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;") }
+        var hasVirtualTable = false
+        for object in objects {
+            let (type, name, sql) = (object[0], object[1], object[2])
+            let isVirtual = sql.hasPrefix("CREATE VIRTUAL TABLE")
+            if self.hasSchema {
+                if isVirtual, !hasVirtualTable { try self.add("PRAGMA writable_schema=ON;") }
+                if isVirtual { hasVirtualTable = true }
+                try self.add(isVirtual ? Self.virtualTable(name, sql) : Self.definition(name, sql))
+            }
+            // Other tables contain the data of a virtual one.
+            if type == "table", !isVirtual { try await self.printRows(of: name, in: session) }
+        }
+        if hasVirtualTable { try self.add("PRAGMA writable_schema=OFF;") }
+        if self.hasSchema { try self.add("COMMIT;") }
+        try self.flush()
+    }
+
+    /// Tables come first, so that their rows run no triggers. `sqlite_sequence` exists only after the others.
+    private var listing: DqliteQuery {
+        let matches = (self.patterns.isEmpty ? ["%"] : self.patterns).map { pattern in
+            """
+            tbl_name LIKE \(SQLLiteral.string(pattern)) OR EXISTS (
+                SELECT 1 FROM main.sqlite_schema AS v WHERE v.name LIKE \(SQLLiteral.string(pattern))
+                AND v.sql LIKE 'CREATE VIRTUAL%' AND substr(o.name, 1, length(v.name) + 1) = v.name || '_'
+                AND o.name IN (SELECT name FROM pragma_table_list WHERE type = 'shadow'))
+            """
+        }
+        return DqliteQuery(
+            unsafeSQL: """
+                SELECT type, name, sql FROM main.sqlite_schema AS o
+                WHERE sql NOT NULL AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
+                AND (\(matches.joined(separator: " OR "))) ORDER BY type != 'table', name = 'sqlite_sequence', rowid
+                """)
+    }
+
+    /// CREATE VIRTUAL TABLE would also create the tables with its data, which the dump contains.
+    private static func virtualTable(_ name: String, _ sql: String) -> String {
+        let (name, sql) = (SQLLiteral.string(name), SQLLiteral.string(sql))
+        return "INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table',\(name),\(name),0,\(sql));"
+    }
+
+    private static func definition(_ name: String, _ sql: String) -> String {
+        if name == "sqlite_sequence" { return "DELETE FROM sqlite_sequence;" }
+        var scanner = SQLScanner()
+        for byte in sql.utf8 { scanner.scan(byte) }
+        let end = scanner.isInLineComment ? "\n;" : scanner.isInComment ? "*/;" : ";"
+        // The tables of a virtual table have such names, and may exist already.
+        let start = "CREATE TABLE "
+        guard sql.hasPrefix(start + "'") || sql.hasPrefix(start + "\"") else { return sql + end }
+        return start + "IF NOT EXISTS " + sql.dropFirst(start.count) + end
+    }
+
+    private mutating func printRows(of table: String, in session: ShellSession) async throws(ScriptFailure) {
+        let columns = try await session.texts("SELECT name FROM pragma_table_xinfo(\(table), 'main') WHERE hidden = 0")
+        let (list, name) = (columns.map { SQLLiteral.name($0[0]) }.joined(separator: ","), SQLLiteral.name(table))
+        let start = Array("INSERT INTO \(name) VALUES(".utf8)
+        // An index could return the rows in another order than that of their row IDs.
+        let query = DqliteQuery(unsafeSQL: "SELECT \(list) FROM main.\(name) NOT INDEXED")
+        try await session.forEachRow(of: query) { row throws(ScriptFailure) in
+            self.output += start
+            for cell in row {
+                if cell.columnIndex > 0 { self.output.append(UInt8(ascii: ",")) }
+                self.output += SQLLiteral.value(cell)
+            }
+            try self.add(");")
+        }
+    }
+
+    private mutating func add(_ line: String) throws(ScriptFailure) {
+        self.output += (line + "\n").utf8
+        if self.output.count >= 64 << 10 { try self.flush() }
+    }
+
+    private mutating func flush() throws(ScriptFailure) {
+        defer { self.output.removeAll(keepingCapacity: true) }
+        try StandardStreams.output(self.formatter.lines(self.output))
+    }
+}

@@ -1,0 +1,95 @@
+import Foundation
+import Testing
+
+/// Imports CSV files with `dqlite sql`.
+@Suite(.timeLimit(.minutes(5)))
+struct CSVImportTests {
+    private static let rows = [
+        ["id": "1", "full name": "Zoë, \"Z\"; €"], ["id": "007", "full name": "two\r\nlines\t😀"],
+        ["id": "", "full name": "'); DROP TABLE t; --"],
+    ]
+
+    private static func text(separator: String = ",", end: String = "\n") -> String {
+        let lines = Self.rows.map { "\($0["id"]!)\(separator)\"\($0["full name"]!.replacing("\"", with: "\"\""))\"" }
+        return (["id\(separator)full name"] + lines).joined(separator: end)
+    }
+
+    @Test func readsFilesAsSpreadsheetsSaveThem() async throws {
+        let mark = "\u{feff}"
+        let files: [(text: String, encoding: String.Encoding, options: String)] = [
+            (Self.text(), .utf8, "--csv"), (mark + Self.text(separator: ";", end: "\r\n") + "\r\n", .utf8, ""),
+            (Self.text(separator: "|", end: "\r"), .utf8, ""), ("\n" + Self.text(end: ",,\n\n,,,\n \n"), .utf8, ""),
+            (mark + Self.text(separator: "\t", end: "\r\n"), .utf16LittleEndian, ""),
+            (mark + Self.text(), .utf16BigEndian, ""), (Self.text(), .utf16LittleEndian, ""),
+            (mark + "sep=:\r\n" + Self.text(separator: ":"), .utf8, ""),
+            ("Title, 1\n\n" + Self.text(separator: ";"), .utf8, "--skip 2"),
+            (Self.text(separator: "^"), .utf8, "--separator ^"),
+        ]
+        try await Node.with { node in
+            var script = ".mode json\n"
+            for (index, file) in files.enumerated() {
+                let path = try node.file("\(index).csv", file.text, encoding: file.encoding)
+                script += ".import \(file.options) \(path) t\(index)\nSELECT * FROM t\(index);\n"
+            }
+            let ended = try await node.sql(script)
+            let results = try ended.output.split(separator: "]\n").map {
+                try JSONDecoder().decode([[String: String]].self, from: Data(($0 + "]").utf8))
+            }
+            #expect(results == files.map { _ in Self.rows }, "\(ended.errors)")
+
+            let western = try node.file("w.csv", "a;a;;b\nZoë;€;“x”;1,5\n", encoding: .windowsCP1252)
+            #expect(try await node.sql(".import \(western) w").errors.contains("w.csv, line 2\n"))
+            let decoded = try await node.sql(".import --encoding windows-1252 \(western) w\nSELECT * FROM w")
+            #expect(decoded == Node.Ended(output: "a_1\ta_2\tcolumn3\tb\nZoë\t€\t“x”\t1,5\n"))
+        }
+    }
+
+    @Test func existingTableTakesColumnsByNameOrPosition() async throws {
+        try await Node.with { node in
+            func load(_ text: String, _ options: String = "") async throws -> Node.Ended {
+                try await node.sql(
+                    "--no-header",
+                    """
+                    BEGIN; CREATE TABLE t (id INTEGER, name TEXT DEFAULT 'x', g AS (1));
+                    .import \(options) \(try node.file("t.csv", text)) t
+                    SELECT group_concat(quote(id) || quote(name), ' ') FROM t; ROLLBACK;
+                    """)
+            }
+            #expect(try await load("1,a\n2,\n").output == "1'a' 2''\n")
+            #expect(try await load(" Name ,ID\na,1\n").output == "1'a'\n")
+            #expect(try await load("id\n1\n").output == "1'x'\n")
+            #expect(try await load("1,name\n", "--no-header").output == "1'name'\n")
+            #expect(try await load(",\"\"\n,a\n1,\"\"\n", "--null ''").output == "NULL'a' 1''\n")
+            #expect(try await load("id,nmae\n1,a\n").errors.contains("no column \"nmae\""))
+            #expect(try await load("Nr,Titel\n1,a\n").errors.contains("looks like a header"))
+            let comma = try await load("id;name\n1,5;a\n")
+            #expect(comma.output == "'1,5''a'\n" && comma.errors.contains("line 2: \"1,5\" is stored as text"))
+        }
+    }
+
+    @Test func errorNamesTheLineAndImportsNothing() async throws {
+        // The rows fill several statements and several reads of the file. Each has two lines.
+        let many = "a,b\n" + (1...2500).map { "\($0),\"\(String(repeating: "é", count: 60))\r\n\"\r\n" }.joined()
+        let files = [
+            (many + "7,x\n0,y\n", "UNIQUE constraint failed", "line 5002"), (many + "0\n", "has 1 cell,", "line 5002"),
+            ("a,b\n1,2,3\n", "has 3 cells", "line 2"), ("a,b\n\n1,\"x\n2,y\n", "closing quote", "line 3"),
+            ("sep=,\r1,2\r2,\"x\"y\r", "text follows", "line 3"), ("a,b\n1,\0\n", "NUL", "line 2"),
+            ("Title\na;b\n1;2\n", "--skip", "line 1"), ("1,5;2\n", "',' or ';'", "t.csv"), ("\n", "no rows", "t.csv"),
+        ]
+        try await Node.with { node in
+            _ = try await node.sql("CREATE TABLE t (a UNIQUE ON CONFLICT FAIL, b)")
+            for (text, cause, place) in files {
+                let ended = try await node.sql(".import \(try node.file("t.csv", text)) t")
+                #expect(
+                    ended.status == 1 && ended.errors.contains(cause) && ended.errors.contains(place + "\n"), "\(ended)"
+                )
+            }
+            #expect(try await node.sql(".import \(try node.file("t.csv", "a,b\n1\n")) new").status == 1)
+            #expect(try await node.sql(".tables\nSELECT count(*) n FROM t").output == "t\nn\n0\n")
+
+            let whole = try node.file("t.csv", many, encoding: .utf16)
+            let sums = try await node.sql("--no-header", ".import \(whole) t\nSELECT sum(a), sum(length(b)) FROM t")
+            #expect(sums == Node.Ended(output: "\(2500 * 2501 / 2)\t\(2500 * 62)\n"))
+        }
+    }
+}
