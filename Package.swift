@@ -123,7 +123,8 @@ let package = Package(
             name: "DqliteNode",
             dependencies: [
                 "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
-                "DqliteThreads", "DqliteTransport", "DqliteWire", .product(name: "Logging", package: "swift-log"),
+                "DqliteThreads", "DqliteTransport", "DqliteValues", "DqliteWire",
+                .product(name: "Logging", package: "swift-log"),
                 .product(name: "AsyncHTTPClient", package: "async-http-client", condition: withS3),
                 .product(name: "Crypto", package: "swift-crypto", condition: withS3),
                 .product(name: "Metrics", package: "swift-metrics"),
@@ -297,6 +298,11 @@ let package = Package(
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
             path: "Tests/Torture", swiftSettings: settings),
+        // The examples of docs/functions.md. Its generated files are committed, because they need an extension.
+        .executableTarget(
+            name: "vector-search",
+            dependencies: ["Dqlite", "DqliteTesting", "TestSupport", .product(name: "Logging", package: "swift-log")],
+            path: "Tests/VectorSearch", exclude: ["Migrations", "Queries", "queries.conf"], swiftSettings: settings),
         .target(name: "SoakChecks", dependencies: ["TestSupport"], path: "Tests/SoakChecks", swiftSettings: settings),
         .executableTarget(
             name: "soak",

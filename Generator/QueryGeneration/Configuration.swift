@@ -10,6 +10,10 @@
 /// id: bookmark.id BookmarkID
 /// enum: bookmark.state BookmarkState
 /// enum: bookmark.priority Priority low normal high
+/// function: fold(TEXT) TEXT
+/// aggregate: product(REAL) REAL
+/// collation: caseless
+/// extension: vec0.so
 /// ```
 struct Configuration {
     /// A setting that gives a column a Swift type.
@@ -39,6 +43,9 @@ struct Configuration {
     /// The declared types in ``types``, with their places in the file.
     private(set) var declaredTypes: [SourceFile.Word] = []
     private(set) var columns: [ColumnType] = []
+    private(set) var functions: [(function: DeclaredFunction, offset: Int)] = []
+    private(set) var collations: [String] = []
+    private(set) var extensions: [SourceFile.Word] = []
     /// The value of the line `defaults:`, or `nil` if there is none.
     private(set) var defaults: Defaults?
     private var hasRowsLine = false
@@ -96,6 +103,17 @@ struct Configuration {
         case ("column", 2...), ("id", 2...), ("enum", 2...):
             try self.addColumn(ColumnType.Kind(rawValue: name) ?? .column, Array(words))
             return "column " + values[0].lowercased()
+        case ("function", 1...), ("aggregate", 1...):
+            let function = try DeclaredFunction(words, isAggregate: name == "aggregate")
+            self.functions.removeAll { ($0.0.name, $0.0.arguments.count) == (function.name, function.arguments.count) }
+            self.functions.append((function, words[1].offset))
+            return "function \(function.name) \(function.arguments.count)"
+        case ("collation", 1):
+            self.collations.append(values[0])
+            return nil
+        case ("extension", 1...):
+            self.extensions.append(SourceFile.Word(text: values.joined(separator: " "), offset: words[1].offset))
+            return nil
         default:
             if let example = Self.examples[name] { throw Mistake(key.offset, "expected \"\(name): \(example)\"") }
             throw Mistake(
@@ -139,5 +157,6 @@ struct Configuration {
         "access": "public", "defaults": "2", "import": "MODULE", "rows": "conforming",
         "type": "DECLARED_TYPE SWIFT_TYPE",
         "column": "TABLE.COLUMN SWIFT_TYPE", "id": "TABLE.COLUMN SWIFT_TYPE", "enum": "TABLE.COLUMN SWIFT_TYPE",
+        "function": "NAME(TYPE, …) TYPE", "aggregate": "NAME(TYPE, …) TYPE", "collation": "NAME", "extension": "PATH",
     ]
 }

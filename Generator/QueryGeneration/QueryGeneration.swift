@@ -42,9 +42,10 @@ public struct QueryGeneration: Sendable {
         let order = MigrationOrder(migrations, journal: journal, &self.log)
         guard !self.log.hasErrors else { return }
         let database = Database()
+        let settings = Configuration(configuration, &self.log)
+        database.define(settings, &self.log)
         var runner = MigrationRunner(database)
         let hasSchema = runner.run(order.files, &self.log)
-        let settings = Configuration(configuration, &self.log)
         // Without the schema, each statement would fail.
         guard hasSchema, !self.log.hasErrors else { return }
         self.migrations = runner.migrations
@@ -52,6 +53,7 @@ public struct QueryGeneration: Sendable {
         FunctionCall.declareVariadic(in: database)
         do throws(SQLError) {
             var schema = try Schema(database, types: TypeMap(settings.types))
+            schema.functions = settings.functions.map(\.function)
             let enums = try schema.apply(settings, database, &self.log)
             guard !self.log.hasErrors else { return }
             self.generate(queries, settings, database, schema)

@@ -2122,6 +2122,51 @@ void   dqlite__node_report__free_unpacked
   assert(message->base.descriptor == &dqlite__node_report__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__definition_version__init
+                     (Dqlite__DefinitionVersion         *message)
+{
+  static const Dqlite__DefinitionVersion init_value = DQLITE__DEFINITION_VERSION__INIT;
+  *message = init_value;
+}
+size_t dqlite__definition_version__get_packed_size
+                     (const Dqlite__DefinitionVersion *message)
+{
+  assert(message->base.descriptor == &dqlite__definition_version__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__definition_version__pack
+                     (const Dqlite__DefinitionVersion *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__definition_version__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__definition_version__pack_to_buffer
+                     (const Dqlite__DefinitionVersion *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__definition_version__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__DefinitionVersion *
+       dqlite__definition_version__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__DefinitionVersion *)
+     protobuf_c_message_unpack (&dqlite__definition_version__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__definition_version__free_unpacked
+                     (Dqlite__DefinitionVersion *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__definition_version__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__continuous_backup_report__init
                      (Dqlite__ContinuousBackupReport         *message)
 {
@@ -5174,7 +5219,7 @@ const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
   (ProtobufCMessageInit) dqlite__session_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[25] =
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[26] =
 {
   {
     "server_id",
@@ -5476,6 +5521,18 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[25]
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "definitions",
+    30,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__NodeReport, n_definitions),
+    offsetof(Dqlite__NodeReport, definitions),
+    &dqlite__definition_version__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
   1,   /* field[1] = address */
@@ -5488,6 +5545,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   8,   /* field[8] = commit_index */
   24,   /* field[24] = continuous_backup */
   15,   /* field[15] = databases */
+  25,   /* field[25] = definitions */
   12,   /* field[12] = disk_free */
   13,   /* field[13] = disk_size */
   17,   /* field[17] = failure_domain */
@@ -5504,10 +5562,11 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   20,   /* field[20] = tls_mode */
   18,   /* field[18] = weight */
 };
-static const ProtobufCIntRange dqlite__node_report__number_ranges[1 + 1] =
+static const ProtobufCIntRange dqlite__node_report__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 25 }
+  { 30, 25 },
+  { 0, 26 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -5517,11 +5576,75 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  25,
+  26,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
-  1,  dqlite__node_report__number_ranges,
+  2,  dqlite__node_report__number_ranges,
   (ProtobufCMessageInit) dqlite__node_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__definition_version__field_descriptors[3] =
+{
+  {
+    "kind",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DefinitionVersion, kind),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "name",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DefinitionVersion, name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "version",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DefinitionVersion, version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__definition_version__field_indices_by_name[] = {
+  0,   /* field[0] = kind */
+  1,   /* field[1] = name */
+  2,   /* field[2] = version */
+};
+static const ProtobufCIntRange dqlite__definition_version__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor dqlite__definition_version__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.DefinitionVersion",
+  "DefinitionVersion",
+  "Dqlite__DefinitionVersion",
+  "dqlite",
+  sizeof(Dqlite__DefinitionVersion),
+  3,
+  dqlite__definition_version__field_descriptors,
+  dqlite__definition_version__field_indices_by_name,
+  1,  dqlite__definition_version__number_ranges,
+  (ProtobufCMessageInit) dqlite__definition_version__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__continuous_backup_report__field_descriptors[5] =
@@ -5782,7 +5905,7 @@ const ProtobufCMessageDescriptor dqlite__member_report__descriptor =
   (ProtobufCMessageInit) dqlite__member_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__database_report__field_descriptors[4] =
+static const ProtobufCFieldDescriptor dqlite__database_report__field_descriptors[5] =
 {
   {
     "name",
@@ -5832,17 +5955,31 @@ static const ProtobufCFieldDescriptor dqlite__database_report__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "definitions",
+    10,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__DatabaseReport, n_definitions),
+    offsetof(Dqlite__DatabaseReport, definitions),
+    &dqlite__definition_version__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__database_report__field_indices_by_name[] = {
+  4,   /* field[4] = definitions */
   1,   /* field[1] = file_size */
   3,   /* field[3] = free_size */
   0,   /* field[0] = name */
   2,   /* field[2] = size */
 };
-static const ProtobufCIntRange dqlite__database_report__number_ranges[1 + 1] =
+static const ProtobufCIntRange dqlite__database_report__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 10, 4 },
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__database_report__descriptor =
 {
@@ -5852,10 +5989,10 @@ const ProtobufCMessageDescriptor dqlite__database_report__descriptor =
   "Dqlite__DatabaseReport",
   "dqlite",
   sizeof(Dqlite__DatabaseReport),
-  4,
+  5,
   dqlite__database_report__field_descriptors,
   dqlite__database_report__field_indices_by_name,
-  1,  dqlite__database_report__number_ranges,
+  2,  dqlite__database_report__number_ranges,
   (ProtobufCMessageInit) dqlite__database_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -277,6 +277,96 @@ void   dqlite__part_command__free_unpacked
   assert(message->base.descriptor == &dqlite__part_command__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__definitions_command__init
+                     (Dqlite__DefinitionsCommand         *message)
+{
+  static const Dqlite__DefinitionsCommand init_value = DQLITE__DEFINITIONS_COMMAND__INIT;
+  *message = init_value;
+}
+size_t dqlite__definitions_command__get_packed_size
+                     (const Dqlite__DefinitionsCommand *message)
+{
+  assert(message->base.descriptor == &dqlite__definitions_command__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__definitions_command__pack
+                     (const Dqlite__DefinitionsCommand *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__definitions_command__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__definitions_command__pack_to_buffer
+                     (const Dqlite__DefinitionsCommand *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__definitions_command__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__DefinitionsCommand *
+       dqlite__definitions_command__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__DefinitionsCommand *)
+     protobuf_c_message_unpack (&dqlite__definitions_command__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__definitions_command__free_unpacked
+                     (Dqlite__DefinitionsCommand *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__definitions_command__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__definition_list__init
+                     (Dqlite__DefinitionList         *message)
+{
+  static const Dqlite__DefinitionList init_value = DQLITE__DEFINITION_LIST__INIT;
+  *message = init_value;
+}
+size_t dqlite__definition_list__get_packed_size
+                     (const Dqlite__DefinitionList *message)
+{
+  assert(message->base.descriptor == &dqlite__definition_list__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__definition_list__pack
+                     (const Dqlite__DefinitionList *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__definition_list__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__definition_list__pack_to_buffer
+                     (const Dqlite__DefinitionList *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__definition_list__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__DefinitionList *
+       dqlite__definition_list__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__DefinitionList *)
+     protobuf_c_message_unpack (&dqlite__definition_list__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__definition_list__free_unpacked
+                     (Dqlite__DefinitionList *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__definition_list__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__receipts__init
                      (Dqlite__Receipts         *message)
 {
@@ -723,6 +813,95 @@ const ProtobufCMessageDescriptor dqlite__part_command__descriptor =
   dqlite__part_command__field_indices_by_name,
   1,  dqlite__part_command__number_ranges,
   (ProtobufCMessageInit) dqlite__part_command__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__definitions_command__field_descriptors[2] =
+{
+  {
+    "definitions",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DefinitionsCommand, definitions),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "command",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__DefinitionsCommand, command),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__definitions_command__field_indices_by_name[] = {
+  1,   /* field[1] = command */
+  0,   /* field[0] = definitions */
+};
+static const ProtobufCIntRange dqlite__definitions_command__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__definitions_command__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.DefinitionsCommand",
+  "DefinitionsCommand",
+  "Dqlite__DefinitionsCommand",
+  "dqlite",
+  sizeof(Dqlite__DefinitionsCommand),
+  2,
+  dqlite__definitions_command__field_descriptors,
+  dqlite__definitions_command__field_indices_by_name,
+  1,  dqlite__definitions_command__number_ranges,
+  (ProtobufCMessageInit) dqlite__definitions_command__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__definition_list__field_descriptors[1] =
+{
+  {
+    "definitions",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__DefinitionList, n_definitions),
+    offsetof(Dqlite__DefinitionList, definitions),
+    &dqlite__definition_version__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__definition_list__field_indices_by_name[] = {
+  0,   /* field[0] = definitions */
+};
+static const ProtobufCIntRange dqlite__definition_list__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__definition_list__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.DefinitionList",
+  "DefinitionList",
+  "Dqlite__DefinitionList",
+  "dqlite",
+  sizeof(Dqlite__DefinitionList),
+  1,
+  dqlite__definition_list__field_descriptors,
+  dqlite__definition_list__field_indices_by_name,
+  1,  dqlite__definition_list__number_ranges,
+  (ProtobufCMessageInit) dqlite__definition_list__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__receipts__field_descriptors[1] =

@@ -2344,7 +2344,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_chunk__descriptor =
   (ProtobufCMessageInit) dqlite__snapshot_chunk__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__snapshot_file_end__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__snapshot_file_end__field_descriptors[3] =
 {
   {
     "intent",
@@ -2370,15 +2370,28 @@ static const ProtobufCFieldDescriptor dqlite__snapshot_file_end__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "definitions",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SnapshotFileEnd, definitions),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__snapshot_file_end__field_indices_by_name[] = {
+  2,   /* field[2] = definitions */
   1,   /* field[1] = digest */
   0,   /* field[0] = intent */
 };
 static const ProtobufCIntRange dqlite__snapshot_file_end__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor dqlite__snapshot_file_end__descriptor =
 {
@@ -2388,7 +2401,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_file_end__descriptor =
   "Dqlite__SnapshotFileEnd",
   "dqlite",
   sizeof(Dqlite__SnapshotFileEnd),
-  2,
+  3,
   dqlite__snapshot_file_end__field_descriptors,
   dqlite__snapshot_file_end__field_indices_by_name,
   1,  dqlite__snapshot_file_end__number_ranges,

@@ -277,6 +277,51 @@ void   dqlite__stored_digest__free_unpacked
   assert(message->base.descriptor == &dqlite__stored_digest__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__stored_definitions__init
+                     (Dqlite__StoredDefinitions         *message)
+{
+  static const Dqlite__StoredDefinitions init_value = DQLITE__STORED_DEFINITIONS__INIT;
+  *message = init_value;
+}
+size_t dqlite__stored_definitions__get_packed_size
+                     (const Dqlite__StoredDefinitions *message)
+{
+  assert(message->base.descriptor == &dqlite__stored_definitions__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__stored_definitions__pack
+                     (const Dqlite__StoredDefinitions *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__stored_definitions__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__stored_definitions__pack_to_buffer
+                     (const Dqlite__StoredDefinitions *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__stored_definitions__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__StoredDefinitions *
+       dqlite__stored_definitions__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__StoredDefinitions *)
+     protobuf_c_message_unpack (&dqlite__stored_definitions__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__stored_definitions__free_unpacked
+                     (Dqlite__StoredDefinitions *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__stored_definitions__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__configuration_record__init
                      (Dqlite__ConfigurationRecord         *message)
 {
@@ -1026,6 +1071,44 @@ const ProtobufCMessageDescriptor dqlite__stored_digest__descriptor =
   dqlite__stored_digest__field_indices_by_name,
   1,  dqlite__stored_digest__number_ranges,
   (ProtobufCMessageInit) dqlite__stored_digest__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__stored_definitions__field_descriptors[1] =
+{
+  {
+    "definitions",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StoredDefinitions, definitions),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__stored_definitions__field_indices_by_name[] = {
+  0,   /* field[0] = definitions */
+};
+static const ProtobufCIntRange dqlite__stored_definitions__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__stored_definitions__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.StoredDefinitions",
+  "StoredDefinitions",
+  "Dqlite__StoredDefinitions",
+  "dqlite",
+  sizeof(Dqlite__StoredDefinitions),
+  1,
+  dqlite__stored_definitions__field_descriptors,
+  dqlite__stored_definitions__field_indices_by_name,
+  1,  dqlite__stored_definitions__number_ranges,
+  (ProtobufCMessageInit) dqlite__stored_definitions__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__configuration_record__field_descriptors[2] =

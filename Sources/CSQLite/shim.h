@@ -19,6 +19,21 @@ static inline void dqlite_sqlite3_ignore_stat4(sqlite3 *connection) {
     }
 }
 
+// Loads an extension into a connection, whose SQL still cannot do so. Pass `*error` to sqlite3_free afterwards.
+static inline int dqlite_sqlite3_load_extension(sqlite3 *connection, const char *path, char **error) {
+#ifdef __APPLE__
+    (void)connection;
+    (void)path;
+    *error = sqlite3_mprintf("%s", "the SQLite of macOS cannot load extensions");
+    return SQLITE_ERROR;
+#else
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 1);
+    int result = sqlite3_load_extension(connection, path, NULL, error);
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0);
+    return result;
+#endif
+}
+
 // Returns how many bytes of its stack the calling thread uses, compared to the outermost of its calls to this function.
 static inline size_t dqlite_stack_depth(void) {
     static _Thread_local uintptr_t outermost;

@@ -29,6 +29,8 @@ struct BackupCommand: AsyncParsableCommand {
         })
     var stallTimeout: Duration?
 
+    @OptionGroup var extensions: SettingFlags<ExtensionSettings>
+
     func validate() throws {
         guard self.file != "-" else {
             throw ValidationError("a backup cannot go to standard output, because it is checked first; name a file")
@@ -38,6 +40,7 @@ struct BackupCommand: AsyncParsableCommand {
     func run() async throws { try await DatabaseFailure.repeatingOnce(self.save) }
 
     private func save() async throws {
+        let definitions = try self.extensions.load()
         let line = ProgressLine("Looking for the leader")
         defer { line.end() }
         try await cancelingOnSignals { [database, path = self.file, timeout = self.stallTimeout ?? .seconds(20)] in
@@ -62,7 +65,7 @@ struct BackupCommand: AsyncParsableCommand {
                 try await group.next()
             }
             line.work.report("Checking the copy")
-            try await file.finish()
+            try await file.finish(with: definitions)
         }
     }
 }

@@ -37,6 +37,8 @@ struct ImportCommand: AsyncParsableCommand {
     @Argument(help: "The SQLite database to import, which does not change.", completion: .file())
     var file: String?
 
+    @OptionGroup var extensions: SettingFlags<ExtensionSettings>
+
     func validate() throws {
         guard self.cluster.isAlternative(to: self.dataDir) else {
             throw ValidationError("Specify either --members for a running cluster, or --data-dir for a new node.")
@@ -45,10 +47,16 @@ struct ImportCommand: AsyncParsableCommand {
         guard self.all == nil ? self.file != nil : self.name == nil else {
             throw ValidationError("Specify either the name of a database and its file, or --all.")
         }
+        if !self.extensions.values.isEmpty, self.dataDir == nil {
+            throw ValidationError("--extension needs --data-dir; a running cluster uses its own extensions.")
+        }
     }
 
     func run() async throws {
-        if let name, let file { return try await self.add(name, from: file) }
+        if let name, let file {
+            try await self.add(name, from: file)
+            return await self.warnAboutDefinitions(of: [name])
+        }
         let databases = try BackupFolder.databases(in: self.all ?? "")
         for (done, database) in databases.enumerated() {
             do {
@@ -60,6 +68,7 @@ struct ImportCommand: AsyncParsableCommand {
                 throw error
             }
         }
+        await self.warnAboutDefinitions(of: Set(databases.map { $0.name }))
     }
 
     private func add(_ name: String, from file: String) async throws {
@@ -86,16 +95,37 @@ struct ImportCommand: AsyncParsableCommand {
         try show("The database \(Terminal.safe(name)) is imported.\n")
     }
 
+    /// Asks a running cluster which definitions it has lacked for these databases.
+    private func warnAboutDefinitions(of names: Set<String>) async {
+        // A client that may import need not have the right to see the status. The leader logs the same warning.
+        guard self.dataDir == nil, let status = try? await self.cluster.withCluster({ try await $0.status() }) else {
+            return
+        }
+        for database in status.databases where names.contains(database.name) {
+            Self.warn(of: database.uncheckedDefinitions, in: database.name)
+        }
+    }
+
     private func createNode(in directory: String, with name: String, from file: String) async throws {
         // The node gets its address when it starts. Until then, no node can be reached at port 0.
-        let node = DqliteNode(
-            configuration: DqliteNodeConfiguration(
-                address: .hostname("127.0.0.1", port: 0), dataDirectory: directory),
-            logger: Logger(label: "dqlite"))
+        var configuration = DqliteNodeConfiguration(address: .hostname("127.0.0.1", port: 0), dataDirectory: directory)
+        configuration.extensions = try self.extensions.list()
+        let node = DqliteNode(configuration: configuration, logger: Logger(label: "dqlite"))
         let line = ProgressLine("Opening the database")
         defer { line.end() }
         try await cancelingOnSignals {
-            try await node.importDatabase(name, from: file, work: line.work)
+            let unknown = try await node.importDatabase(name, from: file, work: line.work)
+            line.end()
+            Self.warn(of: unknown, in: name)
         }
+    }
+
+    /// Names the definitions without which the database was imported.
+    private static func warn(of unknown: [String], in name: String) {
+        guard !unknown.isEmpty else { return }
+        let list = Terminal.safe(unknown.joined(separator: ", "))
+        StandardStreams.report(
+            "warning: the database \(Terminal.safe(name)) was imported without \(list). Statements "
+                + "that need them fail until the nodes have them, and REINDEX has run; see docs/functions.md.")
     }
 }

@@ -57,6 +57,8 @@ struct RestoreCommand: AsyncParsableCommand {
 
     @OptionGroup private var storage: SettingFlags<StorageSettings>
 
+    @OptionGroup var extensions: SettingFlags<ExtensionSettings>
+
     @Argument(help: "The name of the database.")
     var database: String?
 
@@ -101,6 +103,7 @@ struct RestoreCommand: AsyncParsableCommand {
     {
         var backup = try await DqliteBackupReader(settings, cluster: self.cluster)
         backup.work = line.work
+        backup.definitions = try self.extensions.load()
         let moment: DqliteBackupTime
         let databases: [DqliteBackupReader.Database]
         if let name = self.database, let file = self.file {

@@ -21,12 +21,15 @@ struct SalvageCommand: ParsableCommand {
         help: "A new or empty directory, which receives a file NAME.db for each database.", completion: .directory)
     var outputDir: String
 
+    @OptionGroup var extensions: SettingFlags<ExtensionSettings>
+
     func run() throws {
         let line = ProgressLine("Reading the log")
         defer { line.end() }
-        let salvage = try DirectorySalvage(dataDirectory: self.dataDir, output: self.outputDir, work: line.work) {
-            line.print($0)
-        }
+        let salvage = try DirectorySalvage(
+            dataDirectory: self.dataDir, output: self.outputDir, definitions: try self.extensions.load(),
+            work: line.work
+        ) { line.print($0) }
         if salvage.hasLoss { throw ExitCode(2) }
     }
 }

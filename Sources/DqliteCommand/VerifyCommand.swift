@@ -17,6 +17,8 @@ struct VerifyCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterFlags<OptionalMembers>
 
+    @OptionGroup var extensions: SettingFlags<ExtensionSettings>
+
     func validate() throws {
         guard self.cluster.isAlternative(to: self.dataDir) else {
             throw ValidationError("give either --data-dir or --members")
@@ -38,7 +40,8 @@ struct VerifyCommand: AsyncParsableCommand {
     private func verify(directory: String) throws {
         let line = ProgressLine("Reading the log")
         defer { line.end() }
-        let result = try DirectoryVerification(dataDirectory: directory, work: line.work)
+        let result = try DirectoryVerification(
+            dataDirectory: directory, definitions: try self.extensions.load(), work: line.work)
         line.end()
         for problem in result.problems { print(problem) }
         for note in result.notes { print("note: \(note)") }

@@ -68,7 +68,7 @@ extension Engine {
                 return database
             }
             if database.state.withLock({ $0.unapplied != nil }) { return database.retryUnapplied() }
-            if let obstacle = try database.apply(frames.pages, frames.part, at: index) { return obstacle }
+            if let obstacle = try database.apply(frames, at: index) { return obstacle }
         } catch {
             let key = DatabaseKey(name)
             let isSaved = self.state.withLock { index <= $0.progress(of: key)?.done ?? .zero }

@@ -13,6 +13,7 @@ extension Engine {
         try self.databaseNames().map { name in
             let path = "\(self.directory)/\(name)"
             var report = DatabaseReport(name: name, fileSize: UInt64(PlainDatabase.size(ofFile: path) ?? 0))
+            report.definitions = self.definitionRecord(of: name).list
             let open = self.state.withLock { $0.databases[DatabaseKey(name)] }
             let pager = open?.isRestoring == false ? open?.database.pager : nil
             // The file of a closed database has all changes.

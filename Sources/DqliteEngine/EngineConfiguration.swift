@@ -127,6 +127,13 @@ public struct EngineConfiguration: Sendable {
     /// Returns whether another node can take over if a file is damaged. It must not block or call the engine.
     package var hasOtherCopies: @Sendable () -> Bool = { false }
 
+    /// The functions, collations, and modules that every connection gets.
+    package var definitions = Definitions.none
+    /// Returns whether the cluster accepts entries that record definitions. It must not block or call the engine.
+    package var recordsDefinitions: @Sendable () -> Bool = { false }
+    /// The name of this node in messages for clients.
+    package var nodeName = "this node"
+
     /// Returns whether the cluster accepts batches in parts. It must not block or call the engine.
     package var usesParts: @Sendable () -> Bool = { false }
     /// The limit for a transaction without ``usesParts``, and for the pages that wait for a batch, in bytes.

@@ -36,8 +36,12 @@ public protocol Replicator: AnyObject, Sendable {
 
     /// Durably records that the file of a database may contain pages of entries up to `index` from now on. May block.
     ///
-    /// - Parameter digest: The digest of the database at `index`.
-    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure)
+    /// - Parameters:
+    ///   - digest: The digest of the database at `index`.
+    ///   - definitions: The encoded list of the definitions on which its schema depends at `index`.
+    func beginCheckpoint(
+        of database: String, through index: LogIndex, digest: UInt64, definitions: [UInt8]
+    ) throws(ReplicationFailure)
 
     /// Durably records that the file of a database contains everything up to `index` and was synced. May block.
     ///

@@ -312,9 +312,13 @@ public final class Log: Sendable {
     /// Records that a checkpoint is about to write pages of entries up to `index` to a database file. The record is
     /// durable when this method returns.
     ///
-    /// - Parameter digest: The digest of the database at `index`, or zero if it is not known.
-    public func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64 = 0) throws(LogError) {
-        try self.saveCheckpoint(of: database) { $0.begin(through: index, digest: digest) }
+    /// - Parameters:
+    ///   - digest: The digest of the database at `index`, or zero if it is not known.
+    ///   - definitions: The encoded list of the definitions on which its schema depends at `index`.
+    public func beginCheckpoint(
+        of database: String, through index: LogIndex, digest: UInt64 = 0, definitions: [UInt8] = []
+    ) throws(LogError) {
+        try self.saveCheckpoint(of: database) { $0.begin(through: index, digest: digest, definitions: definitions) }
     }
 
     /// Records that a database file is synced and contains all entries up to `index`. The record is durable when this

@@ -291,7 +291,7 @@ struct LogMachine: Sendable {
 
     /// The size of a new segment's header and of these records.
     private var startSize: Int {
-        self.checkpoints.keys.reduce(Segment.headerSize) { $0 + Record.checkpointSize($1.name) }
+        self.checkpoints.reduce(Segment.headerSize) { $0 + Record.checkpointSize($1.key.name, $1.value) }
             + self.configurations.carried.reduce(0) { $0 + Record.configurationSize($1) }
     }
 

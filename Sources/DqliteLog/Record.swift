@@ -38,13 +38,15 @@ struct Record: Sendable {
             }
         case .checkpoint(let name, let progress):
             let body = CheckpointRecord(name: name, intent: progress.intent.rawValue, done: progress.done.rawValue)
-            let hasFile = progress.needsFile || progress.digest != 0
-            bodySize = Self.checkpointSize(name) - Self.headerSize - (hasFile ? 0 : 16)
+            let hasFile = progress.needsFile || progress.digest != 0 || !progress.definitions.isEmpty
+            bodySize = Self.checkpointSize(name, progress) - Self.headerSize - (hasFile ? 0 : 16)
             self.head = Self.head(bodySize: bodySize) { writer in
                 body.encodeDqlite(into: &writer, revision: 0)
                 guard hasFile else { return }
                 CheckpointedFile(isNeeded: progress.needsFile).encodeDqlite(into: &writer, revision: 0)
                 StoredDigest(digest: progress.digest).encodeDqlite(into: &writer, revision: 0)
+                guard !progress.definitions.isEmpty else { return }
+                StoredDefinitions(definitions: progress.definitions).encodeDqlite(into: &writer, revision: 0)
             }
         case .cut(let index, let term):
             let body = CutRecord(lastIndex: index.rawValue, lastTerm: term.rawValue)
@@ -73,8 +75,9 @@ struct Record: Sendable {
     var size: Int { Self.headerSize + roundedUpToWord(self.bodySize) }
 
     /// Returns the largest size of a database's checkpoint record in a segment, in bytes.
-    static func checkpointSize(_ database: String) -> Int {
-        Self.headerSize + roundedUpToWord(database.utf8.count + 1) + 32
+    static func checkpointSize(_ database: String, _ progress: CheckpointProgress) -> Int {
+        let definitions = progress.definitions.isEmpty ? 0 : 8 + roundedUpToWord(progress.definitions.count)
+        return Self.headerSize + roundedUpToWord(database.utf8.count + 1) + 32 + definitions
     }
 
     /// Returns the size of a configuration record in a segment, in bytes.

@@ -106,8 +106,10 @@ extension SegmentCursor.ValidRecord {
             let record = try CheckpointRecord(dqlite: &reader, revision: 0)
             let needsFile = reader.isAtEnd ? false : try CheckpointedFile(dqlite: &reader, revision: 0).isNeeded
             let digest = reader.isAtEnd ? 0 : try StoredDigest(dqlite: &reader, revision: 0).digest
+            let definitions = reader.isAtEnd ? [] : try StoredDefinitions(dqlite: &reader, revision: 0).definitions
             let progress = CheckpointProgress(
-                intent: LogIndex(record.intent), done: LogIndex(record.done), needsFile: needsFile, digest: digest)
+                intent: LogIndex(record.intent), done: LogIndex(record.done), needsFile: needsFile, digest: digest,
+                definitions: definitions)
             return .checkpoint(database: record.name, progress)
         case .cut:
             let record = try CutRecord(dqlite: &reader, revision: 0)

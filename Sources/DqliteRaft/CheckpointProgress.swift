@@ -9,6 +9,8 @@ public struct CheckpointProgress: Hashable, Sendable {
     public var needsFile: Bool
     /// The digest of the database after the entry at ``intent``, or zero if it is not known.
     package var digest: UInt64 = 0
+    /// The encoded list of the definitions on which the schema depends after the entry at ``intent`` (rule 67).
+    package var definitions: [UInt8] = []
 
     public init(intent: LogIndex = .zero, done: LogIndex = .zero, needsFile: Bool = false) {
         self.intent = intent
@@ -16,9 +18,9 @@ public struct CheckpointProgress: Hashable, Sendable {
         self.needsFile = needsFile
     }
 
-    package init(intent: LogIndex, done: LogIndex, needsFile: Bool = false, digest: UInt64) {
+    package init(intent: LogIndex, done: LogIndex, needsFile: Bool = false, digest: UInt64, definitions: [UInt8] = []) {
         self.init(intent: intent, done: done, needsFile: needsFile)
-        self.digest = digest
+        (self.digest, self.definitions) = (digest, definitions)
     }
 
     /// Stands for the digest of a database of which the node has no good copy. No file has it, because digests are odd.
@@ -33,8 +35,8 @@ public struct CheckpointProgress: Hashable, Sendable {
     package var isLost: Bool { self.digest == Self.lostDigest }
 
     /// Records that a checkpoint is about to write pages of entries up to `index`.
-    package mutating func begin(through index: LogIndex, digest: UInt64) {
-        if index > self.intent { (self.intent, self.digest) = (index, digest) }
+    package mutating func begin(through index: LogIndex, digest: UInt64, definitions: [UInt8] = []) {
+        if index > self.intent { (self.intent, self.digest, self.definitions) = (index, digest, definitions) }
     }
 
     /// Records that the file is synced and contains all entries up to `index`.

@@ -17,6 +17,8 @@ public struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable, 
     package static let automaticRoles = ClusterVersion(rawValue: 3)
     /// The first version in which a node replaces a damaged database, and keeps the others.
     package static let databaseRepairs = ClusterVersion(rawValue: 4)
+    /// The first version that records the functions, collations, and modules on which a schema depends.
+    package static let definitions = ClusterVersion(rawValue: 4)
     /// The newest version that this program supports.
     public static let newest = ClusterVersion(rawValue: 4)
 

@@ -105,7 +105,20 @@ public final class DqliteTestCluster: Sendable {
         logger: Logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
         _ body: (DqliteTestCluster, DqliteClient) async throws -> Value
     ) async throws -> Value {
-        try await self.with(nodes: count, logger: logger, configure: self.shortenElections) { cluster in
+        try await self.with(nodes: count, migrations: migrations, logger: logger, configure: { _ in }, body)
+    }
+
+    /// Does the same, and changes the configuration of each node before it starts, for example to add functions.
+    public static func with<Value: Sendable>(
+        nodes count: Int = 3, migrations: DqliteMigrations,
+        logger: Logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
+        configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void,
+        _ body: (DqliteTestCluster, DqliteClient) async throws -> Value
+    ) async throws -> Value {
+        try await self.with(nodes: count, logger: logger) { configuration in
+            self.shortenElections(&configuration)
+            configure(&configuration)
+        } _: { cluster in
             let configuration = DqliteClientConfiguration(seeds: cluster.addresses, database: "test")
             return try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
                 try await client.migrate(migrations)

@@ -24,7 +24,7 @@ import Testing
         "DqliteNode": [
             "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
             "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOHTTP1", "NIOPosix",
-            "ServiceLifecycle", "AsyncHTTPClient", "Crypto", "NIOSSL",
+            "ServiceLifecycle", "AsyncHTTPClient", "Crypto", "NIOSSL", "DqliteValues",
         ],
         "DqliteValues": ["DqliteProtocol", "DqliteWire", "Foundation", "FoundationEssentials", "NIOCore"],
         "DqliteClient": [

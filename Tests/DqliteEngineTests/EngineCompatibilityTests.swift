@@ -224,11 +224,17 @@ struct EngineCompatibilityTests {
         if isVacuumed { try source.exec("VACUUM") }
         // Write the dump like SQLite's shell.
         var dump = "BEGIN;\n"
+        let session = try engine.session("copy")
         for row in try source.query("SELECT name, sql FROM sqlite_schema WHERE sql NOT NULL").rows {
             guard case .text(let name) = row[0], case .text(let sql) = row[1] else { continue }
             guard name != "v" else {
-                dump += "PRAGMA writable_schema=ON; INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)"
-                dump += "VALUES('table','v','v',0,'\(sql)');\n"
+                let insert =
+                    "INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table','v','v',0,'\(sql)');\n"
+                dump += "PRAGMA writable_schema=ON;" + (module == "fts5" ? "" : insert)
+                guard module == "fts5" else { continue }
+                // `dqlite sql` sends this statement as a query.
+                try session.exec(exchange(&dump, with: ""))
+                _ = try session.query(insert)
                 continue
             }
             dump += "\(sql.replacing("CREATE TABLE ", with: "CREATE TABLE IF NOT EXISTS "));\n"
@@ -239,7 +245,6 @@ struct EngineCompatibilityTests {
                 if case .text(let values) = row[0] { dump += "INSERT INTO \(name) VALUES(\(values));\n" }
             }
         }
-        let session = try engine.session("copy")
         try session.exec(dump + "PRAGMA writable_schema=OFF; COMMIT")
         for one in [session, try engine.session("copy")] {
             #expect(try one.query("SELECT * FROM v").rows == source.query("SELECT * FROM v").rows)

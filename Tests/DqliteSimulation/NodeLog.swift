@@ -181,8 +181,10 @@ final class NodeLog: MemberLog, @unchecked Sendable {
         }
     }
 
-    func beginCheckpoint(of name: String, through index: LogIndex, digest: UInt64) throws(LogError) {
-        try self.saveCheckpoint(of: name) { $0.begin(through: index, digest: digest) }
+    func beginCheckpoint(
+        of name: String, through index: LogIndex, digest: UInt64, definitions: [UInt8]
+    ) throws(LogError) {
+        try self.saveCheckpoint(of: name) { $0.begin(through: index, digest: digest, definitions: definitions) }
     }
 
     func endCheckpoint(of name: String, at index: LogIndex, needsFile: Bool, digest: UInt64) throws(LogError) {

@@ -14,6 +14,7 @@ package struct SQLiteFailure: Error, CustomStringConvertible {
     var rows: [String] = []
     var result = sqlite3_open_v2(path, &database, SQLITE_OPEN_READWRITE, nil)
     if result == SQLITE_OK {
+        TenantDefinitions.register(on: database)
         result = withUnsafeMutablePointer(to: &rows) { rows in
             sqlite3_exec(
                 database, sql,

@@ -3,6 +3,7 @@ import Dqlite
 import DqliteRaft
 import Foundation
 import Logging
+import NodeProcess
 import ServiceLifecycle
 import UnixSignals
 
@@ -126,6 +127,10 @@ struct NodeWithClients: AsyncParsableCommand {
             configuration.node.continuousBackup.storage = FlakyStorage(
                 String(site), seed: settings.seed &+ UInt64(settings.node << 16 + settings.start))
             configuration.node.continuousBackup.sizes = .small
+            configuration.node.functions = [
+                DqliteFunction("remainder", isDeterministic: true) { (id: Int64) in TenantDefinitions.remainder(id) }
+            ]
+            configuration.node.collations = [DqliteCollation("backward") { TenantDefinitions.backward($0, $1) }]
             if let version = simulation.version { configuration.node.newestVersion = .init(rawValue: version) }
             return configuration
         }

@@ -128,8 +128,11 @@ extension Interpreter {
     func runFunction(_ instruction: Instruction, _ position: Int, _ state: inout MachineState) {
         let call = self.calls[position]!
         let (p1, p2, p3) = (instruction.p1, instruction.p2, instruction.p3)
+        let declared = self.declaration(of: call)
+        let aggregate = declared.map { Value(classes: $0.result, origin: .unknown) }
         switch instruction.opcode {
         case .aggStep:
+            if let declared { _ = self.run(declared, first: p2, position, state) }
             var accumulator = self.read(p3, state)
             // If a row does not contain the new minimum or maximum, `min()` and `max()` set the register in P1 of
             // CollSeq, so that the statement skips the row's other columns. They never skip the first row, so the other
@@ -153,13 +156,14 @@ extension Interpreter {
             var accumulator = self.read(p3, state)
             accumulator.classes = .null
             self.write(p3, accumulator, &state)
-        case .aggValue: self.write(p3, call.aggregate(self.read(p1, state)), &state)
-        case .aggFinal: self.write(p1, call.aggregate(self.read(p1, state)), &state)
+        case .aggValue: self.write(p3, aggregate ?? call.aggregate(self.read(p1, state)), &state)
+        case .aggFinal: self.write(p1, aggregate ?? call.aggregate(self.read(p1, state)), &state)
         default: self.write(p3, self.scalar(call, first: p2, position, state), &state)
         }
     }
 
     private func scalar(_ call: FunctionCall, first: Int, _ position: Int, _ state: MachineState) -> Value {
+        if let declared = self.declaration(of: call) { return self.run(declared, first: first, position, state) }
         if call.name == "nullif" {
             let value = self.read(first, state)
             return Value(classes: value.classes | .null, origin: value.origin)

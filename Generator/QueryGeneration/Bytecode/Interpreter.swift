@@ -45,6 +45,8 @@ final class Interpreter {
     /// The relation with the records of each MakeRecord instruction.
     var recordRelations: [Int: Int] = [:]
     var calls: [Int: FunctionCall] = [:]
+    /// The storage classes of the arguments in each call of a declared function.
+    var passedArguments: [Int: [StorageClasses]] = [:]
     /// Whether each call of `strftime` yields text that is a number.
     var formatsNumber: [Int: Bool] = [:]
     /// Groups of parameters whose values are in the same field, as in `IN (:first, :second)`.

@@ -167,6 +167,13 @@ struct StatementAnalysis {
         return interpreter.run() ? interpreter.comparisons.sorted { $0.key < $1.key }.map(\.value) : []
     }
 
+    /// Returns the first call of a declared function with an argument of a wrong type, or `nil` if none is known.
+    func wrongCall(parameters: [Relation.Field]) -> (name: String, message: String)? {
+        guard !self.schema.functions.isEmpty, let program = self.program else { return nil }
+        let interpreter = self.interpreter(program, parameters)
+        return interpreter.run() ? interpreter.wrongCall : nil
+    }
+
     private func column(_ field: Relation.Field) -> Column {
         let canBeNull = field.classes.canBeNull
         if let column = field.origin.typeColumn {

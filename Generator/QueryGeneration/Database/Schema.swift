@@ -54,6 +54,8 @@ struct Schema {
     var virtualTables: [String: Relation] = [:]
     /// The root page of the table with the counters of AUTOINCREMENT, or `nil` if it does not exist.
     var sequenceRoot: Int?
+    /// The functions that the settings declare.
+    var functions: [DeclaredFunction] = []
     let types: TypeMap
 
     /// Reads the schema of a database.

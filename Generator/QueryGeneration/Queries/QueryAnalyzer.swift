@@ -95,6 +95,9 @@ struct QueryAnalyzer {
             let before = analysis.columns(parameters: required.fields, of: statement)
             if before != types { (inferred, types) = (required, before) }
         }
+        if let (name, message) = sorted.wrongCall(parameters: inferred.fields) {
+            throw Mistake(query.sql.offset(query.sql.firstName(name) ?? 0), message)
+        }
         let lists = EmptyLists(sql: expanded, omitted: unsorted?.omitted ?? [], parameters: inferred)
         for index in lists.nullableColumns(self.database, self.schema, self.defaults) where index < types.count {
             types[index].canBeNull = true

@@ -77,6 +77,7 @@ struct ClusterSurvey: Sendable {
         status.databases = (reporter?.report.databases ?? []).map { report in
             var database = DqliteClusterStatus.Database(name: report.name, fileSize: report.fileSize)
             if report.size > 0 { (database.size, database.freeSize) = (report.size, report.freeSize) }
+            database.uncheckedDefinitions = report.definitions.filter { $0.version == 0 }.map(\.title)
             return database
         }
         status.continuousBackup = self.continuousBackup(best.report)
@@ -85,6 +86,11 @@ struct ClusterSurvey: Sendable {
         status.removedNodes = self.answers.filter { $0.report.removed && !members.contains($0.report.serverID) }
             .map(\.address.description)
         status.members = best.report.members.map { self.member($0, best.report) }
+        let reports = best.report.members.map { self.answer(of: $0)?.report }
+        let differences = DefinitionDifferences(of: reports.compactMap { $0 }, reporter?.report.databases ?? [])
+        for case (let position, let report?) in reports.enumerated() {
+            status.members[position].definitionWarnings = differences.warnings(about: report)
+        }
         status.summary = status.leader == nil ? self.summaryWithoutLeader(status) : Self.summary(status)
         return status
     }

@@ -52,6 +52,9 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         /// A human-readable warning that a certificate expires soon, or that the member cannot use a changed file with
         /// certificates or permissions.
         public var securityWarning: String?
+        /// Human-readable differences between the member's functions, collations, and modules and those that the
+        /// databases need or other members have. See `docs/functions.md`.
+        public var definitionWarnings: [String] = []
         public var failureDomain: UInt64?
         public var weight: UInt64?
 
@@ -67,6 +70,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var size: UInt64?
         /// The bytes of ``size`` that are in free pages. New rows reuse them, and `VACUUM` releases them.
         public var freeSize: UInt64?
+        /// The definitions without which the database was imported, such as "the function fold".
+        package var uncheckedDefinitions: [String] = []
     }
 
     /// The state of the continuous backup. Only a leader knows more than its location.

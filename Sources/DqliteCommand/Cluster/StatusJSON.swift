@@ -28,6 +28,7 @@ struct StatusJSON: Encodable {
         let tlsMode: String?
         let certificateExpiry: UInt64?
         let securityWarning: String?
+        let definitionWarnings: [String]?
         let failureDomain: UInt64?
         let weight: UInt64?
     }
@@ -76,8 +77,9 @@ struct StatusJSON: Encodable {
                 diskFreeBytes: member.freeDiskSpace, diskSizeBytes: member.diskSize,
                 backupAgeSeconds: member.backupAge.map { $0 / .seconds(1) }, backupError: member.backupError,
                 tlsMode: member.tlsMode, certificateExpiry: member.certificateExpiry,
-                securityWarning: member.securityWarning, failureDomain: member.failureDomain,
-                weight: member.weight)
+                securityWarning: member.securityWarning,
+                definitionWarnings: member.definitionWarnings.isEmpty ? nil : member.definitionWarnings,
+                failureDomain: member.failureDomain, weight: member.weight)
         }
         self.databases = status.databases.map(Database.init)
         self.continuousBackup = status.continuousBackup.map { backup in

@@ -64,6 +64,7 @@ extension DqliteClusterStatus {
         for member in self.members {
             if let problem = member.problem { lines.append("\(member.address) is \(member.health): \(problem).") }
             if let warning = member.securityWarning { lines.append("\(member.address) warns: \(warning).") }
+            lines += member.definitionWarnings.map { "\(member.address) warns: \($0)." }
             if let mode = member.tlsMode, mode != "require" {
                 lines.append("\(member.address) still accepts plain text (--tls-mode \(mode)).")
             }

@@ -30,8 +30,10 @@ extension Engine {
     /// - Parameters:
     ///   - path: A file that ``PlainDatabase/prepare(_:orCopyTo:interruption:)`` has returned.
     ///   - replacing: Whether the database may have tables. If no good copy of it is left, it is deleted first.
+    ///   - definitions: The definitions on which the file depends, as its check has found them.
     package func importDatabase(
         _ name: String, from path: String, replacing: Bool, interruption: PlainDatabase.Interruption,
+        definitions: DefinitionRecord = DefinitionRecord(),
         completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
     ) {
         @Sendable func begin(after deletion: Result<Void, EngineError>) {
@@ -39,7 +41,7 @@ extension Engine {
                 try deletion.get()
                 let session = try self.openSession(database: name, encoding: .protobuf, isStateless: true)
                 session.replaceDatabase(
-                    with: .file(path, replacesContent: replacing, interruption),
+                    with: .file(path, replacesContent: replacing, interruption, definitions),
                     sink: ReplacementSink { result in session.close { completion(result) } })
             } catch {
                 self.clock.perform { completion(.failure(error)) }

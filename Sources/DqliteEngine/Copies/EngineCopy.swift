@@ -30,10 +30,13 @@ public final class EngineCopy: Sendable {
         /// The digest of the database after that entry, or zero if it is not known or the file is not needed.
         /// See also ``CheckpointProgress/lostDigest``.
         public var digest: UInt64
+        /// The encoded list of the definitions on which the schema depends after that entry.
+        public var definitions: [UInt8]
 
-        public init(intent: LogIndex, digest: UInt64 = 0) {
+        public init(intent: LogIndex, digest: UInt64 = 0, definitions: [UInt8] = []) {
             self.intent = intent
             self.digest = digest
+            self.definitions = definitions
         }
     }
 
@@ -155,7 +158,8 @@ public final class EngineCopy: Sendable {
             // A checkpoint records its intent before it writes pages, so look at the intent after the last read.
             let progress = try self.engine.progress(of: DatabaseKey(database.name))
             let isNeeded = progress.needsFile || progress.intent > max(progress.done, self.start)
-            end = FileEnd(intent: progress.intent, digest: isNeeded ? progress.digest : 0)
+            end = FileEnd(
+                intent: progress.intent, digest: isNeeded ? progress.digest : 0, definitions: progress.definitions)
         case .blank(let known): end = known
         }
         self.state.withLock { $0.newestIntent = max($0.newestIntent, end.intent) }

@@ -16,8 +16,11 @@ package struct CopyCheck: Sendable {
     package private(set) var isBlank = false
     /// The index of the newest entry that has changed the database.
     package private(set) var newestEntry = LogIndex.zero
+    /// See ``CheckpointProgress/definitions``.
+    package private(set) var definitions: [UInt8]
 
-    package init(_ key: DatabaseKey) { self.key = key }
+    /// - Parameter definitions: Those of the copy at its intent.
+    package init(_ key: DatabaseKey, definitions: [UInt8] = []) { (self.key, self.definitions) = (key, definitions) }
 
     package var digest: UInt64 { PageChecksums(values: self.checksums).digest }
 
@@ -51,6 +54,7 @@ package struct CopyCheck: Sendable {
                 self.checksums[Int(page.number) - 1] = page.checksum
             }
             (self.parts, self.newestEntry) = ([], entry.index)
+            self.definitions = frames.definitions ?? self.definitions
         }
     }
 

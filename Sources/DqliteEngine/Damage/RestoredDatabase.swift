@@ -23,7 +23,7 @@ package struct RestoredDatabase: Sendable {
         return try entry.data.withUnsafeBytes { bytes in
             let frames = try FramesView(bytes)
             guard DatabaseKey(frames.database) == self.key else { return nil }
-            return try self.database.apply(frames.pages, frames.part, at: entry.index)
+            return try self.database.apply(frames, at: entry.index)
         }
     }
 

@@ -9,6 +9,8 @@ struct CheckpointState {
     var needsFile = false
     /// See ``CheckpointProgress/digest``.
     var digest: UInt64 = 0
+    /// See ``CheckpointProgress/definitions``.
+    var definitions: [UInt8] = []
     /// The lowest index whose applied entry the file may lack, or `nil` if the file is complete.
     var oldestUnsaved: LogIndex?
     /// Whether a checkpoint is running or scheduled.
@@ -33,10 +35,16 @@ struct CheckpointState {
 
     /// The progress that the log has recorded.
     var progress: CheckpointProgress {
-        get { CheckpointProgress(intent: self.intent, done: self.done, needsFile: self.needsFile, digest: self.digest) }
+        get {
+            CheckpointProgress(
+                intent: self.intent, done: self.done, needsFile: self.needsFile, digest: self.digest,
+                definitions: self.definitions)
+        }
         set {
             (self.intent, self.done) = (newValue.intent, newValue.done)
-            (self.needsFile, self.digest) = (newValue.needsFile, newValue.digest)
+            (self.needsFile, self.digest, self.definitions) = (
+                newValue.needsFile, newValue.digest, newValue.definitions
+            )
         }
     }
 

@@ -65,10 +65,11 @@ extension Database {
             guard state.hasOverlay, let term = state.term, !self.gathers(&state) else { return nil }
             let limit =
                 state.held?.part.isFirst == false ? Self.partsInFlight : self.parts.configuration.batchesInFlight
+            let change = { [generation = state.generation] in self.definitions.takeChange(ofOverlay: generation) }
             guard
                 state.inFlight < limit
                     || state.pace.due(inFlight: state.inFlight).map({ $0 <= self.parts.clock.now }) == true,
-                let next = state.held.take() ?? self.pager.cut(with: &state.writes).map(self.firstPart)
+                let next = state.held.take() ?? self.pager.cut(with: &state.writes, change).map(self.firstPart)
             else { return nil }
             let (previous, now) = (state.proposedSequence, self.parts.clock.now)
             state.inFlight += 1
@@ -153,8 +154,10 @@ extension Database {
         switch result {
         case .success(let index) where !cut.part.isLast: self.committed(cut.part, of: batch, at: index)
         case .success(let index):
+            if let record = batch.schemaChange?.record { self.definitions.willApply(record, at: index) }
             let code = self.pager.apply(batch, at: index.rawValue)
             guard code.value == SQLITE_OK else { return self.postpone(cut, at: index, because: code) }
+            if batch.schemaChange != nil { self.definitions.schemaHasChanged() }
             self.noteExistence()
             let (receipts, digest) = (batch.receipts, self.pager.digest)
             if receipts.count > 0 { self.parts.receipts.add(receipts.bytes, of: DatabaseKey(self.name), at: index) }
@@ -268,7 +271,8 @@ extension Database {
     /// only while there is no overlay.
     ///
     /// - Returns: The reason why the entry has to wait, or `nil` if it is applied.
-    func apply(_ pages: [rp_page_image], _ part: Part, at index: LogIndex) throws(EngineError) -> Obstacle? {
+    func apply(_ frames: FramesView, at index: LogIndex) throws(EngineError) -> Obstacle? {
+        let (pages, part, definitions) = (frames.pages, frames.part, frames.definitions)
         let (applied, isHeld) = self.state.withLock { ($0.appliedIndex, $0.checkpoint.holdsWriters) }
         // Skip an entry that was applied before, or that the file already contained when it was opened.
         if index <= applied { return nil }
@@ -279,6 +283,7 @@ extension Database {
         }
         try self.checkDamage()
         if part.isFirst { self.discardParts() }
+        if let definitions { self.definitions.willApply(DefinitionRecord(definitions), at: index) }
         if part.count == 1 {
             let code = self.pager.apply(pages, at: index.rawValue)
             guard code.value == SQLITE_OK else { return try self.obstacle(code, at: index) }
@@ -286,6 +291,11 @@ extension Database {
             if pages.isEmpty { return nil }
             if let obstacle = try self.collect(pages, part, at: index) { return obstacle }
             guard part.isLast else { return nil }
+        }
+        if definitions != nil {
+            self.definitions.schemaHasChanged()
+        } else if !self.parts.configuration.definitions.isEmpty, let header = frames.header {
+            self.definitions.applied(schemaVersion: UnsafeRawPointer(header + 40).loadUnaligned(as: UInt32.self))
         }
         self.noteExistence()
         self.recordSize(Int(self.pager.statistics.pages))

@@ -146,10 +146,14 @@ extension Database {
             // An earlier attempt that failed may have written this record already. Do not write it again, because disk
             // space may be running out.
             if index > self.state.withLock({ $0.checkpoint.intent }) {
+                let definitions = self.definitions.recordForCheckpoint(at: index).bytes
                 try self.parts.checkpointGate.pass { () throws(ReplicationFailure) in
-                    try self.parts.replicator.beginCheckpoint(of: self.name, through: index, digest: digest)
+                    try self.parts.replicator.beginCheckpoint(
+                        of: self.name, through: index, digest: digest, definitions: definitions)
                 }
-                self.state.withLock { $0.checkpoint.progress.begin(through: index, digest: digest) }
+                self.state.withLock {
+                    $0.checkpoint.progress.begin(through: index, digest: digest, definitions: definitions)
+                }
             }
         } catch {
             self.pager.endBackfill(isComplete: false)

@@ -122,6 +122,7 @@ final class Database: AlarmTarget {
     /// The file that caches the checksums of the pages, or `nil`.
     let checksumPath: String?
     let pager: Pager
+    let definitions: DefinitionLedger
     let parts: EngineParts
     let state = Mutex(State())
     /// Acquire this lock before that of the state.
@@ -167,6 +168,7 @@ final class Database: AlarmTarget {
             temporaryFiles: parts.temporaryFiles, fileCalls: parts.configuration.fileCalls?.calls, checkpoint: progress,
             checksumPath: self.checksumPath, changes: parts.changes?.open(DatabaseKey(name), at: progress.done),
             plantingDefects: parts.configuration.plantDefects)
+        self.definitions = DefinitionLedger(DefinitionRecord(progress.definitions), at: progress.intent)
         self.existsFlag = Atomic(exists)
         self.checkLimit = checkLimit
         self.checkpointed = checkpointed

@@ -29,14 +29,18 @@ extension FramesCommand {
         let outer = part.count > 1 ? PartCommand(position: UInt64(part.position), partCount: UInt64(part.count)) : nil
         let writes = batch.flatMap { part.isLast && $0.receipts.count > 0 ? $0.receipts.bytes : nil }
             .map { WritesCommand(receipts: $0) }
+        let record = part.isLast ? batch?.schemaChange?.record : nil
+        let definitions = record.map { DefinitionsCommand(definitions: $0.bytes) }
         guard
             let headSize = try? head.dqliteEncodedSize(revision: 0) + (outer?.dqliteEncodedSize(revision: 0) ?? 0)
-                + (writes?.dqliteEncodedSize(revision: 0) ?? 0)
+                + (writes?.dqliteEncodedSize(revision: 0) ?? 0),
+            let definitionsSize = try? definitions?.dqliteEncodedSize(revision: 0) ?? 0
         else { preconditionFailure("a database name contains no NUL, and the page size is constant") }
-        let size = headSize + range.count * Int(RP_PAGE_SIZE)
+        let size = headSize + definitionsSize + range.count * Int(RP_PAGE_SIZE)
         let bytes = [UInt8](unsafeUninitializedCapacity: size) { memory, written in
             var writer = WordWriter(UnsafeMutableRawBufferPointer(memory))
             outer?.encodeDqlite(into: &writer, revision: 0)
+            definitions?.encodeDqlite(into: &writer, revision: 0)
             writes?.encodeDqlite(into: &writer, revision: 0)
             head.encodeDqlite(into: &writer, revision: 0)
             written = writer.count
@@ -49,8 +53,8 @@ extension FramesCommand {
     }
 }
 
-/// A decoded `FramesCommand`, `WritesCommand`, or `PartCommand`. Its pages and receipts point into the encoded bytes
-/// and are valid only as long as those bytes. The generated decoder would copy the pages.
+/// A decoded `FramesCommand`, or a command that contains one. Its pages and receipts point into the encoded bytes and
+/// are valid only as long as those bytes. The generated decoder would copy the pages.
 struct FramesView {
     /// The first two bytes of a `PartCommand`.
     fileprivate static let partType: UInt64 = 0x0601
@@ -60,6 +64,7 @@ struct FramesView {
     let pages: [rp_page_image]
     /// The encoded receipts, or `nil` for a `FramesCommand`.
     let receipts: UnsafeRawBufferPointer?
+    private var listedDefinitions: [UInt8]?
 
     init(_ bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = WordReader(bytes, message: "FramesCommand")
@@ -69,6 +74,10 @@ struct FramesView {
             let (position, count) = (try reader.word(), try reader.word())
             guard position < count, count <= UInt32.max else { throw reader.error(.invalidValue) }
             self.part = Part(position: Int(position), count: Int(count))
+            type = try reader.word() & 0xffff
+        }
+        if type == 0x0701 {
+            self.listedDefinitions = Array(try reader.blobBytes())
             type = try reader.word() & 0xffff
         }
         self.receipts = type == 0x0501 ? try reader.blobBytes() : nil
@@ -105,6 +114,9 @@ struct FramesView {
 
     /// Whether the database is empty afterwards, whatever it contained before.
     var leavesBlank: Bool { self.header.map(rp_header_is_blank) ?? false }
+
+    /// The encoded ``DefinitionRecord`` that the database has afterwards, or `nil` if the command does not replace it.
+    var definitions: [UInt8]? { self.listedDefinitions ?? (self.leavesBlank ? [] : nil) }
 }
 
 extension Entry {

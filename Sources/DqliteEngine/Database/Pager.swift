@@ -111,9 +111,9 @@ final class Pager: @unchecked Sendable {
     var uncutPages: Int { Int(rp_uncut_pages(self.handle)) }
     func cut() -> Batch? { rp_cut(self.handle).map { Batch($0) } }
 
-    /// Cuts a batch that also contains the receipts of its writes.
-    func cut(with writes: inout UnsettledWrites) -> Batch? {
-        rp_cut(self.handle).map { Batch($0, receipts: writes.takeForBatch()) }
+    /// Cuts a batch that also contains the receipts of its writes, and what they have done to the definitions.
+    func cut(with writes: inout UnsettledWrites, _ change: () -> DefinitionLedger.Change?) -> Batch? {
+        rp_cut(self.handle).map { Batch($0, receipts: writes.takeForBatch(), schemaChange: change()) }
     }
 
     /// Returns an empty batch for a transaction that arrives in parts, or `nil` if there is no memory.
@@ -152,10 +152,16 @@ final class Batch: @unchecked Sendable {
     let handle: OpaquePointer
     /// The encoded receipts of the exactly-once writes among the transactions, and their number.
     let receipts: (bytes: [UInt8], count: Int)
+    /// The change of the schema by the transactions, or `nil` if there is none that concerns definitions.
+    let schemaChange: DefinitionLedger.Change?
 
-    init(_ handle: OpaquePointer, receipts: (bytes: [UInt8], count: Int) = ([], 0)) {
+    init(
+        _ handle: OpaquePointer, receipts: (bytes: [UInt8], count: Int) = ([], 0),
+        schemaChange: DefinitionLedger.Change? = nil
+    ) {
         self.handle = handle
         self.receipts = receipts
+        self.schemaChange = schemaChange
     }
 
     deinit { rp_batch_release(self.handle) }

@@ -292,7 +292,7 @@ final class Authorizer {
         ("readfile", "clients cannot access the node's files"),
         ("writefile", "clients cannot access the node's files"),
         // In some builds, this function changes the connection, which other sessions also use for reads.
-        ("icu_load_collation", "it changes the connection; a node has only SQLite's own collations"),
+        ("icu_load_collation", "it changes the connection; only the node itself registers collations"),
         ("lsmode", "clients cannot access the node's files"),
         ("sqlite_log", "clients cannot write to the node's log"),
     ]

@@ -15,6 +15,7 @@ enum Bytecode {
         let isInsert = connection.view == .overlay
         let opcodes = isInsert ? self.opcodesOfInserts : self.opcodesOfReads
         let functions = isInsert ? self.functionsOfInserts : self.functionsOfReads
+        let collations = connection.definitions?.own.collationPatterns ?? []
         var (count, start) = (0, 0)
         return self.allInstructions(of: statement, on: connection) { opcode, handle in
             count += 1
@@ -25,6 +26,12 @@ enum Bytecode {
             // A jump back is a loop, except in the last instructions. A program begins with those, and then jumps back
             // to the first ones.
             if isInsert, opcode == "Goto", count <= start, sqlite3_column_int(handle, 3) < count { return false }
+            // A key or a comparison names its collations in this operand.
+            if !collations.isEmpty, opcode != "String8", let operand = sqlite3_column_text(handle, 5),
+                collations.contains(where: { sqlite3_strlike($0, String(cString: operand), 0) == 0 })
+            {
+                return false
+            }
             if opcodes.contains(opcode) { return true }
             guard self.calls.contains(opcode), let function = sqlite3_column_text(handle, 5) else { return false }
             // The operand has the form "name(number of arguments)".

@@ -20,6 +20,8 @@ final class Connection {
     let view: View
     let authorizer: Authorizer
     let progress: Progress
+    /// The definitions of the application, or `nil` for the engine's own connections.
+    let definitions: ConnectionDefinitions?
     private let maximumValueSize: Int32
     private let memory = MemoryAccount()
     private let memoryLimits: (statement: Int, connection: Int)?
@@ -29,7 +31,8 @@ final class Connection {
 
     /// - Parameter limits: The limits for statements, or `nil` for the engine's own connections.
     init(
-        _ view: View, of pager: Pager, authorizer: Authorizer, stopFlag: StopFlag, limits: EngineConfiguration?
+        _ view: View, of pager: Pager, authorizer: Authorizer, stopFlag: StopFlag, limits: EngineConfiguration?,
+        definitions: ConnectionDefinitions? = nil
     ) throws(EngineError) {
         var handle: OpaquePointer?
         let result = self.memory.charged {
@@ -44,6 +47,7 @@ final class Connection {
         self.handle = handle
         self.view = view
         self.authorizer = authorizer
+        self.definitions = definitions
         self.progress = Progress(stopFlag: stopFlag, connection: handle, time: limits?.time)
         self.maximumValueSize = Int32(clamping: limits?.maximumValueSize ?? .max)
         self.memoryLimits = limits.map { ($0.maximumStatementMemory, $0.maximumConnectionMemory) }
@@ -92,7 +96,7 @@ final class Connection {
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_DEFENSIVE, 1)
         // fts3_tokenizer() still accepts addresses that are bound as parameters, so the authorizer rejects it too.
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0)
-        // SQLITE_DBCONFIG_TRUSTED_SCHEMA stays enabled. This process registers no functions that a schema could misuse,
+        // SQLITE_DBCONFIG_TRUSTED_SCHEMA stays enabled. A schema can call only functions that clients can call too,
         // and without a trusted schema, triggers could not fill full-text tables in SQLite 3.40.
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0)
         // Restore SQLite's own default, because some distributions raise it.
@@ -216,7 +220,10 @@ final class Connection {
     func resetChanges(explaining sql: String) { try? self.execute("EXPLAIN \(sql)") }
 
     /// The message of the last error.
-    var message: String { String(cString: sqlite3_errmsg(self.handle)) }
+    var message: String {
+        let message = String(cString: sqlite3_errmsg(self.handle))
+        return self.definitions?.explanation(of: message).map { "\(message); \($0)" } ?? message
+    }
 
     /// The sequence number of the newest transaction whose changes this connection may have read, or `nil` if the
     /// overlay was discarded. Responses must wait until that transaction is applied.
@@ -345,6 +352,23 @@ final class Connection {
                 code: UInt64(sqlite3_extended_errcode(self.handle)),
                 message: "cannot use the database: \(self.message)")
         }
+    }
+
+    /// Runs one of the engine's own queries, and passes each row to `body`.
+    func forEachRow(of sql: String, _ body: (OpaquePointer?) -> Void) throws(ResultCode) {
+        self.authorizer.isOff = true
+        defer { self.authorizer.isOff = false }
+        var statement: OpaquePointer?
+        defer { sqlite3_finalize(statement) }
+        let result = self.charged {
+            var result = sqlite3_prepare_v2(self.handle, sql, -1, &statement, nil)
+            while result == SQLITE_OK || result == SQLITE_ROW {
+                result = sqlite3_step(statement)
+                if result == SQLITE_ROW { body(statement) }
+            }
+            return result
+        }
+        if result != SQLITE_DONE { throw ResultCode(result) }
     }
 
     /// Whether the session restores a dump. If so, it can write to the tables in which virtual tables keep their data.

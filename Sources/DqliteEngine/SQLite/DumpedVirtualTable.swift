@@ -57,8 +57,10 @@ struct DumpedVirtualTable {
     }
 
     /// Returns the SQL that lists the tables with the data of a virtual table that does not exist yet.
-    static func listing(_ table: String) -> String {
-        let names = self.dataTables(of: table).map { "'\($0.replacing("'", with: "''"))'" }
+    ///
+    /// - Parameter others: The tables that the module creates, if it belongs to an extension.
+    static func listing(_ table: String, _ others: [String]) -> String {
+        let names = (self.dataTables(of: table) + others).map { "'\($0.replacing("'", with: "''"))'" }
         return """
             SELECT name FROM main.sqlite_schema
             WHERE type = 'table' AND name COLLATE NOCASE IN (\(names.joined(separator: ", ")))

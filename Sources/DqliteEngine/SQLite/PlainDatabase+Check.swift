@@ -3,8 +3,14 @@ internal import DqliteProtocol
 
 extension PlainDatabase {
     /// Checks a database that has no WAL and that nothing changes. Creates no file.
-    package static func check(_ path: String, interruption: Interruption) throws(EngineError) {
-        try PlainDatabase(path, options: "mode=ro&immutable=1", interruption: interruption).check()
+    ///
+    /// - Parameter definitions: Those with which the indexes were built. Without them, the check omits the content of
+    ///   the indexes of the tables that need them.
+    package static func check(
+        _ path: String, interruption: Interruption, definitions: Definitions = .none
+    ) throws(EngineError) {
+        try PlainDatabase(path, options: "mode=ro&immutable=1", interruption: interruption, definitions: definitions)
+            .check()
     }
 
     /// Throws an error if the database is empty, shortened, or damaged.
@@ -20,7 +26,9 @@ extension PlainDatabase {
         try self.run("PRAGMA ignore_check_constraints = ON")
         // Without this limit, violated constraints could hide the damage after them.
         guard try self.obstacle(to: "PRAGMA integrity_check(\(Int32.max))") != nil else { return true }
-        for table in tables { _ = try self.obstacle(to: "PRAGMA integrity_check(\(table))") }
+        for table in tables where try self.obstacle(to: "PRAGMA integrity_check(\(table))") != nil {
+            self.uncheckedTables.insert(table)
+        }
         try self.checkStructure()
         return false
     }
@@ -65,7 +73,8 @@ extension PlainDatabase {
                 if row == "ok" || row.drop(while: { $0 != " " }).hasPrefix(" value in ") { return }
                 let line = row.split(separator: "\n").first { !$0.hasPrefix("***") } ?? ""
                 let problem = line.replacingControls(with: " ")
-                let advice = row.hasPrefix("***") ? "" : "; REINDEX may repair it"
+                let cause = self.definitions.isEmpty ? "" : ", or it was written with other functions or collations"
+                let advice = row.hasPrefix("***") ? "" : "\(cause); REINDEX may repair it"
                 throw EngineError(code: FailureCode.corrupt, message: "the database is damaged: \(problem)\(advice)")
             }
             return nil

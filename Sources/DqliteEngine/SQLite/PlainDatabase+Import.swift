@@ -12,12 +12,15 @@ internal import DqliteProtocol
 extension PlainDatabase {
     /// Checks a database, and writes a durable copy in the format of a node. Creates no file next to the database.
     ///
+    /// - Parameter found: Receives the definitions on which the schema depends.
     /// - Returns: The digest of the copy.
     package static func convert(
-        _ file: String, to path: String, interruption: Interruption
+        _ file: String, to path: String, interruption: Interruption, definitions: Definitions = .none,
+        found: (DefinitionRecord) -> Void = { _ in }
     ) throws(EngineError) -> UInt64 {
-        try Self.read(file, interruption: interruption) { source throws(EngineError) in
+        try Self.read(file, interruption, definitions) { source throws(EngineError) in
             let (canEvaluateSchema, hasFormat) = try source.examine()
+            found(try source.definitionRecord())
             try source.copy(to: path, canEvaluateSchema: canEvaluateSchema, hasFormat: hasFormat)
         }
         try PlainDatabase(path, options: "mode=rw", interruption: interruption).run("PRAGMA journal_mode = WAL")
@@ -39,12 +42,16 @@ extension PlainDatabase {
 
     /// Checks a database that nothing changes, and converts it if its pages do not have the format of a node.
     ///
+    /// - Parameter found: Receives the definitions on which the schema depends.
     /// - Returns: `file` or `path`.
     package static func prepare(
-        _ file: String, orCopyTo path: String, interruption: Interruption
+        _ file: String, orCopyTo path: String, interruption: Interruption, definitions: Definitions = .none,
+        found: (DefinitionRecord) -> Void = { _ in }
     ) throws(EngineError) -> String {
-        let source = try PlainDatabase(file, options: "mode=ro&immutable=1", interruption: interruption)
+        let source = try PlainDatabase(
+            file, options: "mode=ro&immutable=1", interruption: interruption, definitions: definitions)
         let (canEvaluateSchema, hasFormat) = try source.examine()
+        found(try source.definitionRecord())
         if hasFormat { return file }
         try source.copy(to: path, canEvaluateSchema: canEvaluateSchema, hasFormat: false)
         return path
@@ -52,13 +59,17 @@ extension PlainDatabase {
 
     /// Calls `body` with a connection that only reads. An ordinary one would create the two files of WAL mode.
     private static func read(
-        _ file: String, interruption: Interruption, _ body: (PlainDatabase) throws(EngineError) -> Void
+        _ file: String, _ interruption: Interruption, _ definitions: Definitions,
+        _ body: (PlainDatabase) throws(EngineError) -> Void
     ) throws(EngineError) {
+        func connect(_ path: String, _ options: String) throws(EngineError) -> PlainDatabase {
+            try PlainDatabase(path, options: options, interruption: interruption, definitions: definitions)
+        }
         var status = stat()
         guard stat(file, &status) == 0 else { throw Self.failure(String(cString: strerror(errno))) }
         guard status.st_mode & S_IFMT == S_IFREG else { throw Self.failure("it is not a regular file") }
         guard status.st_size > 0 else { throw Self.failure("the file is empty") }
-        let locked = try PlainDatabase(file, options: "mode=ro&immutable=1", interruption: interruption)
+        let locked = try connect(file, "mode=ro&immutable=1")
         defer { withExtendedLifetime(locked) {} }
         let isInWALMode = try locked.lockAndReadMode()
         // The files of a symbolic link are next to its target.
@@ -67,11 +78,11 @@ extension PlainDatabase {
         let (hasWAL, hasIndex) = (exists("-wal"), exists("-shm"))
         if hasWAL ? hasIndex : !isInWALMode {
             // Another program may be using the database, so follow SQLite's locks.
-            return try body(try PlainDatabase(path, options: "mode=ro", interruption: interruption))
+            return try body(try connect(path, "mode=ro"))
         }
         if hasWAL {
             // With these options, SQLite keeps the index of the WAL in memory.
-            let source = try PlainDatabase(path, options: "mode=ro&vfs=unix-none", interruption: interruption)
+            let source = try connect(path, "mode=ro&vfs=unix-none")
             _ = dqlite_sqlite3_set(source.handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
             try source.run("PRAGMA locking_mode = EXCLUSIVE")
             try body(source)
@@ -130,7 +141,8 @@ extension PlainDatabase {
 
     /// VACUUM keeps the page size of an immutable database, so its copy needs another one.
     private func correctPageSize(of path: String) throws(EngineError) {
-        let copy = try PlainDatabase(path, options: "mode=ro", interruption: self.interruption)
+        let copy = try PlainDatabase(
+            path, options: "mode=ro", interruption: self.interruption, definitions: self.definitions)
         guard try copy.number("PRAGMA page_size") != 4096 else { return }
         defer { unlink(path + ".new") }
         try copy.run("PRAGMA page_size = 4096")

@@ -25,10 +25,15 @@ package final class PlainDatabase {
 
     private(set) var handle: OpaquePointer?
     let interruption: Interruption
+    let definitions: Definitions
+    /// The tables whose indexes ``check()`` could not compare with their rows, as SQL literals.
+    var uncheckedTables: Set<String> = []
 
     /// - Parameter options: The query of the file's URI, such as `mode=ro`.
-    init(_ path: String, options: String, interruption: Interruption) throws(EngineError) {
-        self.interruption = interruption
+    init(
+        _ path: String, options: String, interruption: Interruption, definitions: Definitions = .none
+    ) throws(EngineError) {
+        (self.interruption, self.definitions) = (interruption, definitions)
         let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI
         guard sqlite3_open_v2(Self.uri(path) + "?" + options, &self.handle, flags, nil) == SQLITE_OK else {
             let reason = String(cString: strerror(sqlite3_system_errno(self.handle)))
@@ -37,6 +42,7 @@ package final class PlainDatabase {
         sqlite3_progress_handler(
             self.handle, 1000, { Unmanaged<Interruption>.fromOpaque($0!).takeUnretainedValue().isRequested ? 1 : 0 },
             Unmanaged.passUnretained(interruption).toOpaque())
+        try definitions.register(on: self.handle)
     }
 
     deinit { sqlite3_close(self.handle) }

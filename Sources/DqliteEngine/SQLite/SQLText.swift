@@ -44,6 +44,14 @@ enum SQLText {
         self.firstToken(in: sql, from: start) == sql.count
     }
 
+    /// Returns the offset after the first statement if it consists only of `keyword`, and `nil` otherwise.
+    static func end(ofOnly keyword: StaticString, in sql: UnsafeRawBufferPointer, from start: Int) -> Int? {
+        guard self.begins(UnsafeRawBufferPointer(rebasing: sql[start...]), with: keyword) else { return nil }
+        let end = self.firstToken(in: sql, from: start) + keyword.utf8CodeUnitCount
+        let next = self.firstToken(in: sql, from: end, skippingSemicolons: false)
+        return next == sql.count ? next : sql[next] == UInt8(ascii: ";") ? next + 1 : nil
+    }
+
     /// Returns `true` if the statement begins with `keyword`, which must be in uppercase.
     static func begins(_ sql: UnsafeRawBufferPointer, with keyword: StaticString) -> Bool {
         let start = self.firstToken(in: sql)
@@ -53,13 +61,16 @@ enum SQLText {
             // This clears the bit that distinguishes lowercase from uppercase letters.
             guard sql[start + index] & 0xdf == keyword.utf8Start[index] else { return false }
         }
-        guard start + length < sql.count else { return true }
-        switch sql[start + length] {
+        return start + length == sql.count || !self.isInWord(sql[start + length])
+    }
+
+    /// Returns `true` if a byte can be part of a keyword or of a name without quotes.
+    static func isInWord(_ byte: UInt8) -> Bool {
+        switch byte {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
             UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "_"), UInt8(ascii: "$"), 0x80...:
-            return false
-        default:
-            return true
+            true
+        default: false
         }
     }
 }

@@ -43,6 +43,8 @@ final class Statement {
         static let readsPragma = Traits(rawValue: 2048)
         /// The statement reads the number of rows that earlier statements have changed.
         static let readsChanges = Traits(rawValue: 4096)
+        /// The statement stands for a REINDEX of everything on a node that has definitions.
+        static let rebuildsIndexes = Traits(rawValue: 8192)
     }
 
     let handle: OpaquePointer
@@ -50,8 +52,8 @@ final class Statement {
     let parameterCount: Int
     /// The number of columns of the result. ``refreshColumns(withTypes:)`` updates it.
     private(set) var columnCount: Int
-    /// If the statement creates a virtual table from a dump, the tables with its data that exist already.
-    private(set) var existingTables: [String] = []
+    /// The virtual table from a dump for which this statement stands, if tables with its data exist already.
+    private(set) var dumpedTable: (definition: String, existing: [String])?
     private var columnTypes: [ColumnType] = []
     /// Whether the encoding of the current run distinguishes declared types.
     private var hasColumnTypes = false
@@ -148,11 +150,24 @@ final class Statement {
             }.get()
             if let statement = compiled.statement, let name = authorizer.findings.createdTable {
                 connection.restoredTables.append(name)
-                statement.existingTables = try self.texts(DumpedVirtualTable.listing(name), on: connection)
+                let others = connection.definitions?.own.tables(ofVirtualTable: statement.sql) ?? []
+                let existing = try self.texts(DumpedVirtualTable.listing(name, others), on: connection)
+                if !existing.isEmpty {
+                    let standIn = try self.standIn(statement.traits, on: connection)
+                    standIn.dumpedTable = (statement.sql, existing)
+                    return Compiled(statement: standIn, tail: table.tail)
+                }
             }
             return Compiled(statement: compiled.statement, tail: table.tail)
         }
         connection.beginMemory()
+        // A REINDEX cannot be compiled without the definitions that it is about to put into use.
+        if connection.definitions?.own.isEmpty == false, let tail = SQLText.end(ofOnly: "REINDEX", in: sql, from: start)
+        {
+            authorizer.findings = Authorizer.Findings()
+            let statement = try self.standIn([.writes, .needsOverlay, .rebuildsIndexes], on: connection)
+            return Compiled(statement: statement, tail: tail)
+        }
         for limit in NestingLimit.limits(for: text) {
             authorizer.findings = Authorizer.Findings()
             authorizer.rejection = nil
@@ -204,6 +219,11 @@ final class Statement {
         return Compiled(statement: statement, tail: tail)
     }
 
+    /// Returns a statement that does nothing, because the engine does its work before the first step.
+    private static func standIn(_ traits: Traits, on connection: Connection) throws(ResultCode) -> Statement {
+        Statement(handle: try self.compile("REINDEX main.sqlite_master", on: connection), traits: traits)
+    }
+
     /// Compiles SQL of the engine that runs instead of a client's statement.
     private static func compile(_ sql: String, on connection: Connection) throws(ResultCode) -> OpaquePointer {
         connection.authorizer.isOff = true
@@ -216,11 +236,9 @@ final class Statement {
 
     /// Runs a query of the engine, and returns the values of its first column.
     private static func texts(_ sql: String, on connection: Connection) throws(ResultCode) -> [String] {
-        let handle = try self.compile(sql, on: connection)
-        defer { sqlite3_finalize(handle) }
         var texts: [String] = []
-        while sqlite3_step(handle) == SQLITE_ROW {
-            if let text = sqlite3_column_text(handle, 0) { texts.append(String(cString: text)) }
+        try connection.forEachRow(of: sql) { row in
+            if let text = sqlite3_column_text(row, 0) { texts.append(String(cString: text)) }
         }
         return texts
     }
@@ -350,7 +368,7 @@ final class Statement {
     }
 
     /// Returns an address even for an empty string or BLOB, because SQLite would bind NULL if the address were missing.
-    private static func address(_ bytes: UnsafeRawBufferPointer) -> UnsafeRawPointer {
+    static func address(_ bytes: UnsafeRawBufferPointer) -> UnsafeRawPointer {
         bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 8)!
     }
 

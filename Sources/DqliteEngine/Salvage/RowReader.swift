@@ -36,13 +36,14 @@ final class RowReader {
     private let methods: UnsafeMutablePointer<Methods>
 
     /// - Parameter image: A temporary copy of the database, which the reader changes.
-    init(_ image: PageFile, isLost: [Bool]) throws(EngineError) {
+    init(_ image: PageFile, isLost: [Bool], definitions: Definitions) throws(EngineError) {
         var blank = Array("SQLite format 3\0".utf8) + [16, 0, 1, 1, 0, 64, 32, 32]
         blank += Array(repeating: 0, count: PageFile.pageSize - blank.count)
         // The format of the schema, UTF-8, and an empty leaf.
         (blank[47], blank[59], blank[100], blank[105]) = (4, 1, 13, 16)
         try image.write(blank, number: 1)
-        let database = try PlainDatabase(image.path, options: "mode=rw", interruption: PlainDatabase.Interruption())
+        let database = try PlainDatabase(
+            image.path, options: "mode=rw", interruption: .init(), definitions: definitions)
         for pragma in ["locking_mode = EXCLUSIVE", "journal_mode = MEMORY", "synchronous = OFF", "mmap_size = 0"] {
             try database.run("PRAGMA \(pragma)")
         }

@@ -29,12 +29,12 @@ package struct RowSalvage {
     ///   - isLost: Whether each page is known to be damaged, starting with page 1.
     ///   - isVerified: Whether all other pages are known to be intact.
     package static func copy(
-        _ image: PageFile, isLost: [Bool], isVerified: Bool, to path: String
+        _ image: PageFile, isLost: [Bool], isVerified: Bool, to path: String, definitions: Definitions = .none
     ) throws(EngineError) -> [String] {
         let pages = DamagedPages(image, isLost: isLost, isVerified: isVerified)
         var salvage = RowSalvage(
-            pages: pages, reader: try RowReader(image, isLost: isLost),
-            output: try PlainDatabase(path, options: "mode=rwc", interruption: PlainDatabase.Interruption()))
+            pages: pages, reader: try RowReader(image, isLost: isLost, definitions: definitions),
+            output: try PlainDatabase(path, options: "mode=rwc", interruption: .init(), definitions: definitions))
         try salvage.run()
         return salvage.incomplete.values.sorted() + salvage.losses
     }
@@ -243,7 +243,9 @@ package struct RowSalvage {
         let isFullText = sql.contains(/\susing\s+\W?fts[345]\b/)
         let tables = self.objects.filter { $0.table != nil }
         let prefix = object.name.lowercased() + "_"
-        let known = try? Self.parts(of: object)
+        let known = try? PlainDatabase.tables(ofVirtualTable: object.sql, self.output.definitions).map {
+            $0.lowercased()
+        }
         let parts = known ?? tables.map { $0.name.lowercased() }.filter { $0.hasPrefix(prefix) }
         // Such an index refers to another table, or to a view of other tables.
         let hasOtherContent = isFullText && sql.contains(/content\s*=\s*(?!''|"")\S/)
@@ -272,14 +274,5 @@ package struct RowSalvage {
         }
         try self.output.run("INSERT INTO \(object.name.quoted()) (\(object.name.quoted())) VALUES ('rebuild')")
         for part in parts where !sources.contains(part) { self.incomplete[part] = nil }
-    }
-
-    /// Returns the lowercase names of the tables in which a virtual table stores its data.
-    private static func parts(of object: Object) throws(EngineError) -> [String] {
-        let database = try PlainDatabase("parts", options: "mode=memory", interruption: PlainDatabase.Interruption())
-        try database.run(object.sql)
-        return try database.run("SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0").map {
-            $0.lowercased()
-        }
     }
 }

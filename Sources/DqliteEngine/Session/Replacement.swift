@@ -6,13 +6,13 @@ internal import DqliteWire
 enum Replacement {
     case nothing
     /// A checked file with pages of the right size.
-    case file(String, replacesContent: Bool, PlainDatabase.Interruption)
+    case file(String, replacesContent: Bool, PlainDatabase.Interruption, DefinitionRecord)
 }
 
 extension StatementRunner {
     /// Replaces the content of the database. Call this only in the lane, with the write lock.
     func replaceContent(of connection: Connection, with replacement: Replacement) throws(EngineError) {
-        guard case .file(let path, let replacesContent, let interruption) = replacement else {
+        guard case .file(let path, let replacesContent, let interruption, let record) = replacement else {
             return try connection.deleteContent(schemaVersion: self.database.parts.configuration.newSchemaVersion())
         }
         // Only an empty database has a single page.
@@ -33,6 +33,7 @@ extension StatementRunner {
             return result
         }
         guard result == SQLITE_DONE else { throw self.failure(ResultCode(result)) }
+        connection.definitions?.replaceRecord(with: record)
     }
 
     private func pageCount(of connection: Connection) throws(EngineError) -> Int {

@@ -95,7 +95,7 @@ extension StatementRunner {
         do throws(EngineError) {
             return try Connection(
                 view, of: self.database.pager, authorizer: authorizer, stopFlag: self.stopFlag,
-                limits: self.configuration)
+                limits: self.configuration, definitions: ConnectionDefinitions(of: self.database, view))
         } catch {
             try self.database.checkDamage()
             throw error

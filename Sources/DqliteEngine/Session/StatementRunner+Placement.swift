@@ -34,7 +34,8 @@ extension StatementRunner {
     /// are not in memory can delay them. After such a delay, the next run uses the lane's thread.
     var isBriefInsert: Bool {
         guard let execution, case .ready = execution.stage, execution.run.view == .overlay, self.isInTransaction,
-            execution.size <= Connection.maximumBriefValueSize
+            execution.size <= Connection.maximumBriefValueSize,
+            self.overlay?.connection.definitions?.allowsBriefWrites != false
         else { return false }
         switch execution.kind {
         case .exec, .execSQL: return execution.run.statement?.isBrief ?? false

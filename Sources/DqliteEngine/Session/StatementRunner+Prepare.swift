@@ -93,6 +93,7 @@ extension StatementRunner {
         self.stopFlag.attach(connection.handle)
         connection.isBrief = false
         connection.progress.begin(isBrief: false)
+        try self.updateDefinitions(of: connection)
         do {
             if SQLText.begins(UnsafeRawBufferPointer(rebasing: sql[start...]), with: "PRAGMA") {
                 connection.refreshSchema()

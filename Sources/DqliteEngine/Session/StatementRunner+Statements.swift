@@ -52,8 +52,10 @@ extension StatementRunner {
                 if self.holdsWriteLock { try self.beginWrite() }
                 let (statement, connection) = self.current
                 let isInBatch = execution.context.isBatch
+                try self.prepareDefinitions(for: statement, on: connection)
                 if isInBatch { try self.beginInBatch(statement, on: connection) }
                 try self.bind()
+                try self.work(for: statement, on: connection)
                 if isInBatch ? execution.run.held != nil : execution.kind == .query || execution.kind == .querySQL {
                     execution.stage = .rows
                     if let end = try self.streamRows(at: thread) { return end }
@@ -265,10 +267,6 @@ extension StatementRunner {
             try self.replaceContent(of: connection, with: replacement)
             return true
         }
-        if !statement.existingTables.isEmpty {
-            try connection.createVirtualTable(statement.sql, keeping: statement.existingTables)
-            return true
-        }
         var isFirst = true
         while true {
             let result = connection.running { statement.step() }
@@ -292,6 +290,7 @@ extension StatementRunner {
         execution.effects.hasCommitted = true
         execution.effects.needsReceipt = true
         execution.effects.firstCommit = execution.effects.firstCommit ?? self.overlay?.newestTransaction
+        if let connection = self.overlay?.connection { connection.definitions?.committed(on: connection) }
     }
 
     /// Returns `true` if the current statement has failed but was committed nevertheless. OR FAIL and RAISE(FAIL) keep
@@ -348,7 +347,9 @@ extension StatementRunner {
         self.beginProgress(of: statement, on: connection)
         defer { connection.authorizer.isVacuuming = false }
         connection.authorizer.isVacuuming = statement.traits.contains(.isVacuum)
+        let isFirst = !execution.run.stream.hasStepped
         let end = connection.running { self.passRows(of: statement) }
+        if isFirst, !self.holdsWriteLock { try connection.definitions?.checkNewSnapshot() }
         if execution.run.stream.columnsHaveChanged { self.forget(statement) }
         switch end {
         case .statementEnded:

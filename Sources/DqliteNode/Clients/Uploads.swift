@@ -192,18 +192,23 @@ final class Uploads: Sendable {
         self.logger.notice("Checking and importing a database", metadata: metadata)
         let outcome = file.outcome
         do throws(EngineError) {
+            guard let definitions = self.engines.engine?.definitions else { throw .isReceiving }
             let path: String
+            var record = DefinitionRecord()
             do throws(EngineError) {
                 path = try PlainDatabase.prepare(
-                    file.path, orCopyTo: file.path + ".copy", interruption: file.interruption)
+                    file.path, orCopyTo: file.path + ".copy", interruption: file.interruption, definitions: definitions
+                ) { record = $0 }
             } catch {
                 throw .rejected(error.code, "cannot import the file: \(error.message)")
             }
+            self.logger.warnOfUnknown(record, in: name)
             guard let engine = self.engines.engine else { throw .isReceiving }
             // The transaction reserves its own space.
             file.space.use(.max)
-            engine.importDatabase(name, from: path, replacing: file.first.replaces, interruption: file.interruption) {
-                result in
+            engine.importDatabase(
+                name, from: path, replacing: file.first.replaces, interruption: file.interruption, definitions: record
+            ) { result in
                 outcome.update { $0 = result }
             }
         } catch {
@@ -214,5 +219,16 @@ final class Uploads: Sendable {
         if case .success = result { self.logger.notice("Imported a database", metadata: metadata) }
         self.end(file, result)
         completion(result)
+    }
+}
+
+extension Logger {
+    /// Names the definitions without which a database is imported.
+    fileprivate func warnOfUnknown(_ record: DefinitionRecord, in database: String) {
+        guard !record.unknownKeys.isEmpty else { return }
+        let names = record.unknownKeys.map(\.description).joined(separator: ", ")
+        self.warning(
+            "Importing a database without definitions that it needs; add them, and run REINDEX",
+            metadata: ["dqlite.database": "\(database)", "dqlite.definitions": "\(names)"])
     }
 }

@@ -29,7 +29,9 @@ package protocol MemberLog: AnyObject, Sendable {
     ) throws(LogError)
     func truncateHead(_ retention: LogRetention) -> LogTruncation
 
-    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(LogError)
+    func beginCheckpoint(
+        of database: String, through index: LogIndex, digest: UInt64, definitions: [UInt8]
+    ) throws(LogError)
     func endCheckpoint(of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64) throws(LogError)
     func deletedDatabase(_ name: String)
 

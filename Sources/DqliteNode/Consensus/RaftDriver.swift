@@ -387,10 +387,10 @@ package final class RaftDriver: Replicator {
     }
 
     package func beginCheckpoint(
-        of database: String, through index: LogIndex, digest: UInt64
+        of database: String, through index: LogIndex, digest: UInt64, definitions: [UInt8]
     ) throws(ReplicationFailure) {
         try self.mark { () throws(LogError) in
-            try self.log.beginCheckpoint(of: database, through: index, digest: digest)
+            try self.log.beginCheckpoint(of: database, through: index, digest: digest, definitions: definitions)
         }
     }
 

@@ -35,7 +35,9 @@ extension DqliteNode {
         } catch let error as EngineError {
             throw DqliteNodeError(.engine, error.message)
         }
-        try await file.finish()
+        let engine = self.member.withLock { $0 }?.engines.engine
+        let definitions = try await Self.blocking { engine?.definitions(matching: database) ?? Definitions.none }
+        try await file.finish(checkingWith: definitions)
     }
 
     /// How long a backup waits for a leader to confirm that this node has all committed changes.

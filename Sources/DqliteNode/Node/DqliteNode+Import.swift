@@ -2,6 +2,7 @@ import DqliteEngine
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
+import Synchronization
 
 #if canImport(Glibc)
     import Glibc
@@ -21,14 +22,21 @@ extension DqliteNode {
     /// - Parameters:
     ///   - name: The name of the database.
     ///   - file: The path of a SQLite database, which does not change.
-    package func importDatabase(_ name: String, from file: String, work: WorkProgress = WorkProgress()) async throws {
+    /// - Returns: The definitions that the database needs but was not checked with, such as "the function fold".
+    @discardableResult
+    package func importDatabase(
+        _ name: String, from file: String, work: WorkProgress = WorkProgress()
+    ) async throws -> [String] {
         try self.checkNotRun()
+        let unknown = Mutex<[String]>([])
         try await Self.interruptible { [configuration = self.configuration] interruption in
             do {
                 try Engine.checkFileName(name)
                 try DatabaseImport(
                     name: name, file: file, configuration: configuration, interruption: interruption, work: work
-                ).run()
+                ) { record in
+                    unknown.withLock { $0 = record.unknownKeys.map(\.description) }
+                }.run()
             } catch let error as EngineError {
                 throw DqliteNodeError(.engine, error.message)
             } catch let error as LogError {
@@ -37,6 +45,7 @@ extension DqliteNode {
                 throw DqliteNodeError(.dataDirectory, error.message)
             }
         }
+        return unknown.withLock { $0 }
     }
 }
 
@@ -47,9 +56,11 @@ private struct DatabaseImport {
     let configuration: DqliteNodeConfiguration
     let interruption: PlainDatabase.Interruption
     let work: WorkProgress
+    /// Receives the definitions on which the database depends.
+    let found: (DefinitionRecord) -> Void
 
     /// A checked file in the format of a node.
-    private typealias Copy = (path: String, digest: UInt64)
+    private typealias Copy = (path: String, digest: UInt64, definitions: DefinitionRecord)
 
     private static var inUse: DqliteNodeError {
         DqliteNodeError(.dataDirectory, "the data directory is already in use; import into a new one")
@@ -143,14 +154,19 @@ private struct DatabaseImport {
         if wasUnfinished { try empty() } else { try SnapshotFiles.makeDirectory(directory.importing) }
         do {
             try SnapshotFiles.syncDirectory(directory.path)
-            var copy: Copy = (directory.importing + "/copy", 0)
+            var copy: Copy = (directory.importing + "/copy", 0, DefinitionRecord())
             // SQLite reports no progress, but it creates the copy only after the check.
             self.work.follow { [path = copy.path, total = PlainDatabase.size(ofFile: self.file) ?? 0] in
                 PlainDatabase.size(ofFile: path).map { .init(title: "Copying the database", done: $0, total: total) }
                     ?? .init(title: "Checking the database")
             }
+            let definitions = try self.configuration.definitions.get()
             do throws(EngineError) {
-                copy.digest = try PlainDatabase.convert(self.file, to: copy.path, interruption: self.interruption)
+                let digest = try PlainDatabase.convert(
+                    self.file, to: copy.path, interruption: self.interruption, definitions: definitions
+                ) { copy.definitions = $0 }
+                copy.digest = digest
+                self.found(copy.definitions)
             } catch {
                 throw DqliteNodeError(.engine, "cannot import \(self.file): \(error.message)")
             }
@@ -175,7 +191,10 @@ private struct DatabaseImport {
             try SnapshotFiles.syncDirectory(directory.databases)
             try SnapshotFiles.syncDirectory(directory.path)
             if log.isPristine { try log.beginWithoutEntries(identity) }
-            try log.endCheckpoint(of: self.name, at: Log.importIndex, needsFile: true, digest: copy.digest)
+            let progress = CheckpointProgress(
+                intent: Log.importIndex, done: Log.importIndex, needsFile: true, digest: copy.digest,
+                definitions: copy.definitions.bytes)
+            try log.saveCheckpoint(of: self.name, progress)
         } catch {
             unlink(path)
             throw error

@@ -52,6 +52,7 @@ public final class DqliteNode: Service {
         fitting.limits = configuration.limits.fitting(descriptors: DqliteNodeConfiguration.Limits.descriptors)
         self.hasLowerLimits = fitting.limits != configuration.limits
         fitting.security = NodeSecurity(fitting)
+        fitting.definitions = LoadedDefinitions(fitting)
         self.configuration = fitting
         self.logger = logger
     }
@@ -90,6 +91,9 @@ public final class DqliteNode: Service {
         try self.configuration.validate()
         if let security = self.configuration.security {
             try await Self.blocking { try security.load() }
+        }
+        if !self.configuration.definitions.isEmpty {
+            try await Self.blocking { try self.configuration.definitions.check() }
         }
         if self.configuration.continuousBackup.isEnabled {
             let storage = try await Self.blocking { try self.configuration.continuousBackup.makeStorage() }

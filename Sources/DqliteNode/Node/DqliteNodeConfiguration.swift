@@ -71,6 +71,12 @@ public struct DqliteNodeConfiguration: Sendable {
     public var weight: UInt64 = 0
     /// The address on which the node serves `/livez`, `/readyz`, and `/metrics` over plain HTTP, or `nil` for none.
     public var httpAddress: DqliteAddress?
+    /// SQL functions in addition to SQLite's own. See `docs/functions.md`.
+    public var functions: [DqliteFunction] = []
+    /// Collations in addition to SQLite's own.
+    public var collations: [DqliteCollation] = []
+    /// The extensions of SQLite that the node loads.
+    public var extensions: [DqliteExtension] = []
     /// Limits for clients.
     public var limits = Limits()
     /// Timeouts for clients.
@@ -117,6 +123,8 @@ public struct DqliteNodeConfiguration: Sendable {
     var previousClusterSecret: ClusterSecret?
     /// The content of the files for TLS. The node sets this in its own copy of the configuration.
     var security: NodeSecurity?
+    /// The functions, collations, and extensions. The node sets this in its own copy of the configuration.
+    var definitions = LoadedDefinitions.none
     /// The flags and variables from which this configuration was read, by the name of their setting.
     var spellings: [String: Spelling] = [:]
 

@@ -149,6 +149,11 @@ final class Member: Sendable {
         configuration.usesParts = { [weak driver = self.driver] in
             driver.map { $0.view.configuration.version >= .parts } ?? false
         }
+        configuration.definitions = try self.configuration.definitions.get()
+        configuration.recordsDefinitions = { [weak driver = self.driver] in
+            driver.map { $0.view.configuration.version >= .definitions } ?? false
+        }
+        configuration.nodeName = "node \(self.id) at \(self.address)"
         configuration.lacksSpace = { [weak driver = self.driver] in driver?.append(.diskIsFull) }
         configuration.endTerm = { [weak driver = self.driver] in driver?.append(.endTerm($0)) }
         configuration.shortageOnOthers = { [weak self] in self?.shortageOnOthers(of: $0) }

@@ -61,11 +61,16 @@ package final class PartialFile: Sendable {
 
     /// Checks the content, makes it durable, and moves the file to its path, where it replaces an older file.
     ///
+    /// - Parameter definitions: Those with which the indexes were built, as far as they are at hand.
     /// - Throws: ``DqliteNodeError``, or `CancellationError` if the task is canceled.
-    package func finish() async throws {
+    package func finish(with definitions: LoadedDefinitions = .none) async throws {
+        try await self.finish(checkingWith: try await DqliteNode.blocking { try definitions.get() })
+    }
+
+    func finish(checkingWith definitions: Definitions) async throws {
         try await DqliteNode.interruptible { interruption in
             do throws(EngineError) {
-                try PlainDatabase.check(self.temporaryPath, interruption: interruption)
+                try PlainDatabase.check(self.temporaryPath, interruption: interruption, definitions: definitions)
             } catch {
                 throw DqliteNodeError(
                     .backup, "the copy has failed its check, so \(self.path) was not written: \(error.message)")

@@ -31,6 +31,7 @@ package struct DirectorySalvage {
     /// Whether anything is known to be lost or wrong.
     package private(set) var hasLoss = false
     private let report: (String) -> Void
+    private let definitions: Definitions
 
     /// Saves the databases. Blocks on disk I/O, and does not change the data directory.
     ///
@@ -38,9 +39,10 @@ package struct DirectorySalvage {
     ///   - output: A directory that is new or empty.
     ///   - report: Receives each line of the report.
     package init(
-        dataDirectory path: String, output: String, work: WorkProgress = WorkProgress(),
-        report: @escaping (String) -> Void
+        dataDirectory path: String, output: String, definitions: LoadedDefinitions = .none,
+        work: WorkProgress = WorkProgress(), report: @escaping (String) -> Void
     ) throws {
+        self.definitions = try definitions.get()
         self.report = { report($0.printable) }
         let directory = try DataDirectory(examining: path)
         defer { withExtendedLifetime(directory) {} }
@@ -170,12 +172,15 @@ package struct DirectorySalvage {
         let lostPages = isLost.count { $0 }
         var losses: [String] = []
         data.work.report("Checking \(name.debugDescription)")
-        let isExact = lostPages == 0 && (try? PlainDatabase.check(copy, interruption: .init())) != nil
+        let definitions = self.definitions
+        let isExact =
+            lostPages == 0 && (try? PlainDatabase.check(copy, interruption: .init(), definitions: definitions)) != nil
         if !isExact {
             data.work.report("Saving the intact rows of \(name.debugDescription)")
             do throws(EngineError) {
-                losses = try RowSalvage.copy(image, isLost: isLost, isVerified: plan.isVerified, to: rebuilt)
-                try PlainDatabase.check(rebuilt, interruption: .init())
+                losses = try RowSalvage.copy(
+                    image, isLost: isLost, isVerified: plan.isVerified, to: rebuilt, definitions: definitions)
+                try PlainDatabase.check(rebuilt, interruption: .init(), definitions: definitions)
             } catch {
                 return self.lose("\(name): nothing is saved: \(error.message)")
             }

@@ -19,11 +19,15 @@ package struct DirectoryVerification: Sendable {
     package private(set) var notes: [String] = []
     package private(set) var databaseCount = 0
     package private(set) var pageCount = 0
+    private let definitions: Definitions
 
     /// Checks a directory without changing it. Blocks on disk I/O.
     ///
     /// - Throws: An error if the directory is in use, or does not contain the files of a node.
-    package init(dataDirectory path: String, work: WorkProgress = WorkProgress()) throws {
+    package init(
+        dataDirectory path: String, definitions: LoadedDefinitions = .none, work: WorkProgress = WorkProgress()
+    ) throws {
+        self.definitions = try definitions.get()
         let directory = try DataDirectory(examining: path)
         defer { withExtendedLifetime(directory) {} }
         self.checkIdentity(of: directory)
@@ -109,7 +113,7 @@ package struct DirectoryVerification: Sendable {
         }
         database.data.work.report("Checking \(database.key.name.debugDescription)")
         do throws(EngineError) {
-            try PlainDatabase.check(path, interruption: PlainDatabase.Interruption())
+            try PlainDatabase.check(path, interruption: .init(), definitions: self.definitions)
             self.notes.append(
                 "\(database.path) has no checksums yet; it passes SQLite's integrity check, which does not notice a "
                     + "changed value")

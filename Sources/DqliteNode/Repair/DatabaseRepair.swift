@@ -15,6 +15,8 @@ struct DatabaseRepair: Sendable {
         var intent: LogIndex
         /// The digest at the intent, or zero if the database is empty there.
         var digest: UInt64 = 0
+        /// See ``CheckpointProgress/definitions``.
+        var definitions: [UInt8] = []
     }
 
     /// The reason why a member's copy is of no use: it is damaged too, or the log lacks the entries that follow it.
@@ -58,7 +60,9 @@ struct DatabaseRepair: Sendable {
             guard database.digest != CheckpointProgress.lostDigest else {
                 throw NoUsableCopy(reason: "it is damaged, disputed, or not ready")
             }
-            return try await self.advance(file, Copy(start: start, intent: database.intent, digest: database.digest))
+            let copy = Copy(
+                start: start, intent: database.intent, digest: database.digest, definitions: database.definitions)
+            return try await self.advance(file, copy)
         }
     }
 
@@ -119,7 +123,7 @@ struct DatabaseRepair: Sendable {
             try await DqliteNode.blocking { try check.writePages(of: entries, to: PageFile(changing: file.path)) }
         }
         try await DqliteNode.blocking { [check] in try check.finish(PageFile(changing: file.path)) }
-        return Copy(start: last, intent: last, digest: check.isBlank ? 0 : check.digest)
+        return Copy(start: last, intent: last, digest: check.isBlank ? 0 : check.digest, definitions: check.definitions)
     }
 
     private func waitUntilSettled(_ index: LogIndex) async throws {
@@ -135,12 +139,13 @@ struct DatabaseRepair: Sendable {
         let check = try await self.check(file, copy)
         let intent = copy.intent > copy.start ? copy.intent : try await self.lastChange(of: copy)
         return CheckpointProgress(
-            intent: intent, done: min(intent, copy.start), needsFile: copy.digest != 0, digest: check.digest)
+            intent: intent, done: min(intent, copy.start), needsFile: copy.digest != 0, digest: check.digest,
+            definitions: check.definitions)
     }
 
     /// Returns the state of a file after the entries up to its intent. Throws unless that has the digest of the copy.
     private func check(_ file: FetchedFile, _ copy: Copy) async throws -> CopyCheck {
-        var check = CopyCheck(self.key)
+        var check = CopyCheck(self.key, definitions: copy.definitions)
         let count = try await DqliteNode.blocking { try PageFile(reading: file.path).size / PageFile.pageSize }
         for first in stride(from: 1, through: count, by: Self.step / PageFile.pageSize) {
             check = try await DqliteNode.blocking { [check] in

@@ -85,7 +85,9 @@ package struct NodeSettings: Sendable {
         var values: [String: SettingValue] = [:]
         for setting in Setting.all {
             guard let flag = setting.flag, let texts = flags[setting.name], var text = texts.last else { continue }
-            if setting.form == .list { text = self.combined(texts) }
+            if setting.form == .list {
+                text = setting.name == Setting.extensions.name ? texts.joined(separator: ",") : self.combined(texts)
+            }
             values[setting.name] = SettingValue(name: flag, text: text, literal: text)
         }
         return values

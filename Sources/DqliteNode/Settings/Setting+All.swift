@@ -77,6 +77,13 @@ extension Setting {
         "http", SettingFormat.address.optional, \.node.httpAddress, property: "httpAddress",
         help: "The address on which to serve /livez, /readyz, and /metrics over plain HTTP, as HOST:PORT.")
 
+    package static let extensions = Setting(
+        "extension", .extensions, \.node.extensions, property: "extensions", variable: "DQLITE_EXTENSIONS",
+        help: """
+            Extensions of SQLite to load, as PATH[@VERSION], separated by commas. The default version is a checksum of \
+            the file.
+            """)
+
     private static let cluster: [Setting] = [
         .dataDirectory, .address, .advertise, .members, .memberCount, .join, .role, .id, .restored,
         Setting(
@@ -88,7 +95,7 @@ extension Setting {
         Setting(
             "weight", .number, \.node.weight, property: "weight",
             help: "Among equally suitable standbys, the one with the lowest weight replaces a voter."),
-        .http,
+        .http, .extensions,
     ]
 
     // MARK: The process

@@ -28,7 +28,8 @@ protocol SnapshotStorage: Sendable {
     /// - Parameters:
     ///   - intent: The index of the newest entry whose pages the file may contain.
     ///   - digest: The digest of the database after that entry, or zero.
-    func endFile(intent: LogIndex, digest: UInt64) throws(SnapshotError)
+    ///   - definitions: The encoded list of the definitions on which its schema then depends.
+    func endFile(intent: LogIndex, digest: UInt64, definitions: [UInt8]) throws(SnapshotError)
     /// Commits the snapshot. It replaces the node's databases when it is installed, at the latest after a restart.
     ///
     /// - Parameter newestIntent: The index of the newest entry whose pages any of the files may contain.
@@ -151,7 +152,7 @@ final class IncomingSnapshot: SnapshotStorage {
         }
     }
 
-    func endFile(intent: LogIndex, digest: UInt64 = 0) throws(SnapshotError) {
+    func endFile(intent: LogIndex, digest: UInt64 = 0, definitions: [UInt8] = []) throws(SnapshotError) {
         guard intent <= Self.maximumIndex else {
             throw SnapshotError(.malformed, "the index of an entry is too large: \(intent)")
         }
@@ -163,7 +164,9 @@ final class IncomingSnapshot: SnapshotStorage {
             defer { close(file.descriptor) }
             try step(.endFile(file.name))
             try SnapshotFiles.sync(file.descriptor, path: file.path)
-            state.databases.append(SnapshotInstallation.Database(name: file.name, intent: intent, digest: digest))
+            state.databases.append(
+                SnapshotInstallation.Database(name: file.name, intent: intent, digest: digest, definitions: definitions)
+            )
         }
     }
 
@@ -194,11 +197,17 @@ final class IncomingSnapshot: SnapshotStorage {
 
     private func writeRecord(of installation: SnapshotInstallation) throws(SnapshotError) {
         try self.step(.writeRecord)
+        var parts: [any DqliteMessage] = installation.databases.map { StoredDigest(digest: $0.digest) }
+        if installation.databases.contains(where: { !$0.definitions.isEmpty }) {
+            for database in installation.databases {
+                parts.append(StoredDefinitions(definitions: database.definitions))
+            }
+        }
         let bytes: [UInt8]
         do throws(WireEncodingError) {
             bytes = try InstallationRecord(
                 self.metadata, newestIntent: installation.newestIntent, databases: installation.databases
-            ).sealedBytes(followedBy: installation.databases.map { StoredDigest(digest: $0.digest) })
+            ).sealedBytes(followedBy: parts)
         } catch {
             throw SnapshotError(.malformed, "cannot write the record of the snapshot: \(error)")
         }

@@ -30,12 +30,13 @@ package struct InstallationPlan: Sendable {
     /// - Parameters:
     ///   - databases: For each database of the snapshot, the index of the newest entry whose pages its file may have.
     ///   - digests: The digests of the databases after these entries, as far as they are known.
+    ///   - definitions: The encoded lists of the definitions on which their schemas then depend.
     ///   - log: The state of the node's log.
     ///   - term: The term of the log's entry at the snapshot's index, or `nil` if the log does not contain it.
     ///   - savedTerm: The newest term that the node has saved.
     package init(
         for snapshot: SnapshotMetadata, databases: [DatabaseKey: LogIndex], digests: [DatabaseKey: UInt64] = [:],
-        log: Log.Status, term: Term?, savedTerm: Term
+        definitions: [DatabaseKey: [UInt8]] = [:], log: Log.Status, term: Term?, savedTerm: Term
     ) {
         let index = snapshot.index
         let previous = log.firstIndex.previous
@@ -59,7 +60,9 @@ package struct InstallationPlan: Sendable {
             // The log forgets databases that the snapshot does not contain.
             let digest = digests[name] ?? 0
             let progress = databases[name].map {
-                CheckpointProgress(intent: max($0, index), done: index, needsFile: digest != 0, digest: digest)
+                CheckpointProgress(
+                    intent: max($0, index), done: index, needsFile: digest != 0, digest: digest,
+                    definitions: definitions[name] ?? [])
             }
             steps.append(.changeLog(.saveCheckpoint(of: name.name, progress ?? CheckpointProgress())))
         }

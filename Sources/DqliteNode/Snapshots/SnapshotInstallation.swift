@@ -19,6 +19,8 @@ package struct SnapshotInstallation: Sendable {
         var intent: LogIndex
         /// The digest of the database after that entry, or zero if the sender has not reported it.
         var digest: UInt64 = 0
+        /// See ``CheckpointProgress/definitions``.
+        var definitions: [UInt8] = []
     }
 
     /// The result of an installation.
@@ -96,9 +98,14 @@ package struct SnapshotInstallation: Sendable {
         do {
             let record = try InstallationRecord(sealed: bytes)
             var rest = ByteBuffer(bytes: bytes.dropFirst(try record.dqliteBytes().count))
-            let databases = try record.databases.map { database in
+            var databases = try record.databases.map { database in
                 let stored: StoredDigest? = try rest.readSlice(length: 8)?.dqliteMessage()
                 return Database(name: database.name, intent: LogIndex(database.intent), digest: stored?.digest ?? 0)
+            }
+            for position in databases.indices where rest.readableBytes > 0 {
+                let stored: StoredDefinitions = try rest.dqliteMessage()
+                databases[position].definitions = stored.definitions
+                rest.moveReaderIndex(forwardBy: try stored.dqliteBytes().count)
             }
             return SnapshotInstallation(
                 directory: directory, metadata: try record.metadata(), newestIntent: LogIndex(record.newestIntent),
@@ -121,6 +128,7 @@ package struct SnapshotInstallation: Sendable {
             for: self.metadata,
             databases: Dictionary(self.databases.map { (DatabaseKey($0.name), $0.intent) }, uniquingKeysWith: max),
             digests: Dictionary(self.databases.map { (DatabaseKey($0.name), $0.digest) }, uniquingKeysWith: max),
+            definitions: Dictionary(self.databases.map { (DatabaseKey($0.name), $0.definitions) }) { $1 },
             log: log.status, term: log.term(of: self.metadata.index), savedTerm: log.hardState.term)
         for step in plan.steps { try self.perform(step, log) }
         return plan.isOutdated ? .outdated : .installed

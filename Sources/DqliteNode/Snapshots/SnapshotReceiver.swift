@@ -113,7 +113,7 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
             }
         case (.receiving, .fileEnd(let end)):
             self.write { snapshot throws(SnapshotError) in
-                try snapshot.endFile(intent: LogIndex(end.intent), digest: end.digest)
+                try snapshot.endFile(intent: LogIndex(end.intent), digest: end.digest, definitions: end.definitions)
             }
         case (.receiving, .end(let end)): self.finish(LogIndex(end.newestIntent))
         default: self.fail(SnapshotError(.malformed, "the sender sent an unexpected message"))

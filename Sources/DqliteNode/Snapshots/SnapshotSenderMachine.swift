@@ -55,10 +55,10 @@ struct SnapshotSenderMachine {
             self.bytesSent += UInt64(bytes.readableBytes)
             self.state = .sent(chunkAt: now)
             return .send(.chunk(offset: offset, bytes))
-        case .success(.fileEnd(let intent, let digest)):
+        case .success(.fileEnd(let intent, let digest, let definitions)):
             self.state = .sent(chunkAt: nil)
             var end = SnapshotFileEnd(intent: intent.rawValue)
-            end.digest = digest
+            (end.digest, end.definitions) = (digest, definitions)
             return .send(.fileEnd(end))
         case .success(.end(let newestIntent)):
             self.state = .finishing

@@ -18,7 +18,7 @@ package enum SnapshotPiece: Hashable, Sendable {
     case file(name: String, size: Int)
     case bytes(ByteBuffer)
     /// The end of a file, which may contain pages of entries up to `intent`. See ``EngineCopy/FileEnd``.
-    case fileEnd(intent: LogIndex, digest: UInt64 = 0)
+    case fileEnd(intent: LogIndex, digest: UInt64 = 0, definitions: [UInt8] = [])
     /// The end of the snapshot.
     case end(newestIntent: LogIndex)
 }
@@ -46,7 +46,7 @@ package final class EngineSnapshotSource: SnapshotSource {
                 if bytes.readableBytes > 0 { return .bytes(bytes) }
                 isInFile = false
                 let end = try self.copy.endFile()
-                return .fileEnd(intent: end.intent, digest: end.digest)
+                return .fileEnd(intent: end.intent, digest: end.digest, definitions: end.definitions)
             }
         } catch {
             throw SnapshotError(.engine, error.message)

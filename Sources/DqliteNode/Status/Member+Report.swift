@@ -41,6 +41,7 @@ extension Member {
                 (report.diskFree, report.diskSize) = (UInt64(disk.free), UInt64(disk.size))
             }
             report.continuousBackup = self.reportOfBackup()
+            report.definitions = try self.configuration.definitions.get().record.list
             report.logSize = UInt64(self.log.status.size)
             report.databases = (try? self.engines.engine?.databaseReports(countsFreePages: countsFreePages)) ?? []
             return report

@@ -34,8 +34,12 @@ struct ComparisonTrial {
     /// Whether the engine closes the connections of idle sessions.
     private var closesConnections: Bool { self.seed % 2 == 0 }
 
+    private var hasDefinitions: Bool { self.seed % 5 < 2 }
+
     func run() throws -> Result {
         var sql = RandomSQL(seed: self.seed)
+        let definitions = self.hasDefinitions ? try ComparedDefinitions.forEngine() : .none
+        let start = RandomSQL.start + (self.hasDefinitions ? ComparedDefinitions.start : [])
         // Without threads and time, a seed always has the same result, even if the machine is busy.
         let engine = try TestEngine {
             $0.time = { MonotonicInstant(.zero) }
@@ -45,6 +49,7 @@ struct ComparisonTrial {
             $0.statementCacheCapacity = 0
             $0.maximumIdleWriters = self.closesConnections ? 1 : 256
             $0.runsShortReadsOnCaller = self.seed % 3 == 0
+            ($0.definitions, $0.recordsDefinitions) = (definitions, { true })
         }
         engine.log.change { $0.commitsImmediately = false }
         defer { engine.engine.abandon() }
@@ -60,7 +65,8 @@ struct ComparisonTrial {
                 pairs[number].session.close()
                 pairs[number] = try Pair(engine, path: path)
             }
-            let text = result.statements < RandomSQL.start.count ? RandomSQL.start[result.statements] : sql.statement()
+            var text = result.statements < start.count ? start[result.statements] : sql.statement()
+            if self.hasDefinitions { text = ComparedDefinitions.rewrite(text) }
             result.statements += 1
             let pair = pairs[number]
             let statement = self.choose(text, on: pair, &sql)

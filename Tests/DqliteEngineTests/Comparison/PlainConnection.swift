@@ -21,6 +21,7 @@ final class PlainConnection {
         }
         self.handle = handle
         _ = dqlite_sqlite3_set(handle, SQLITE_DBCONFIG_DEFENSIVE, 1)
+        ComparedDefinitions.register(on: handle)
         let settings = "PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF; PRAGMA foreign_keys = ON"
         sqlite3_exec(handle, settings, nil, nil, nil)
     }

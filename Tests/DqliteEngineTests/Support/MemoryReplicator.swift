@@ -171,8 +171,10 @@ final class MemoryReplicator: Replicator {
         completion(self.state.withLock { !$0.isReplaced })
     }
 
-    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
-        try self.mark(database) { $0.begin(through: index, digest: digest) }
+    func beginCheckpoint(
+        of database: String, through index: LogIndex, digest: UInt64, definitions: [UInt8]
+    ) throws(ReplicationFailure) {
+        try self.mark(database) { $0.begin(through: index, digest: digest, definitions: definitions) }
     }
 
     func endCheckpoint(

@@ -36,6 +36,8 @@ final class TestEngine: Sendable {
         let engine = try TestEngine(change)
         try engine.session().exec(sql)
         engine.log.change { $0.commitsImmediately = false }
+        // The thread that has committed the SQL would also commit new entries, until it finds none.
+        engine.log.commit(0)
         engine.log.forgetProposals()
         return engine
     }

@@ -101,9 +101,11 @@ final class LocalReplicator: Replicator {
 
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) { completion(true) }
 
-    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
+    func beginCheckpoint(
+        of database: String, through index: LogIndex, digest: UInt64, definitions: [UInt8]
+    ) throws(ReplicationFailure) {
         try self.mark { () throws(LogError) in
-            try self.log.beginCheckpoint(of: database, through: index, digest: digest)
+            try self.log.beginCheckpoint(of: database, through: index, digest: digest, definitions: definitions)
         }
     }
 

@@ -114,9 +114,11 @@ final class TrialReplicator: Replicator {
 
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) { completion(true) }
 
-    func beginCheckpoint(of database: String, through index: LogIndex, digest: UInt64) throws(ReplicationFailure) {
+    func beginCheckpoint(
+        of database: String, through index: LogIndex, digest: UInt64, definitions: [UInt8]
+    ) throws(ReplicationFailure) {
         if self.defect == .skipsIntent { return }
-        try self.local.beginCheckpoint(of: database, through: index, digest: digest)
+        try self.local.beginCheckpoint(of: database, through: index, digest: digest, definitions: definitions)
     }
 
     func endCheckpoint(

@@ -193,7 +193,9 @@ struct ImportTests {
                 #expect(try await Self.run(path + "/damaged.db", in: path).errors.contains("the database is damaged"))
             }
             let ended = try await Self.run(file, in: path)
-            #expect(ended.status == 0 && ended.errors == "")
+            #expect(ended.status == 0)
+            let warning = /^warning: the database \S+ was imported without the (function|collation|module) mine\./
+            #expect(own == "mine" ? ended.errors.contains(warning) : ended.errors == "")
             let query = "SELECT count(*) FROM t; SELECT sql FROM sqlite_schema WHERE sql NOT NULL ORDER BY name"
             try await Self.expect(query, in: path, is: try PlainSQLite.rows(in: file, query))
         }

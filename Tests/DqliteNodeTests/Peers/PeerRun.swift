@@ -103,7 +103,7 @@ struct PeerRun {
 
         func beginFile(_ name: String, size: UInt64) throws(SnapshotError) {}
         func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(SnapshotError) {}
-        func endFile(intent: LogIndex, digest: UInt64) throws(SnapshotError) {}
+        func endFile(intent: LogIndex, digest: UInt64, definitions: [UInt8]) throws(SnapshotError) {}
         func finish(newestIntent: LogIndex) throws(SnapshotError) {}
         func discard() {}
     }

@@ -126,4 +126,8 @@ public let allMessages: [any WireMessage.Type] = [
     ListSessionsResponse.self,
     SessionReport.self,
     ContinuousBackupReport.self,
+    DefinitionVersion.self,
+    DefinitionsCommand.self,
+    DefinitionList.self,
+    StoredDefinitions.self,
 ]

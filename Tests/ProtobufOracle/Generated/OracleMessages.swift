@@ -370,4 +370,16 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("ContinuousBackupReport", Dqlite_ContinuousBackupReport.self) {
         UnsafeMutableRawPointer(dqlite__continuous_backup_report__unpack(nil, $0, $1))
     },
+    OracleMessage("DefinitionVersion", Dqlite_DefinitionVersion.self) {
+        UnsafeMutableRawPointer(dqlite__definition_version__unpack(nil, $0, $1))
+    },
+    OracleMessage("DefinitionsCommand", Dqlite_DefinitionsCommand.self) {
+        UnsafeMutableRawPointer(dqlite__definitions_command__unpack(nil, $0, $1))
+    },
+    OracleMessage("DefinitionList", Dqlite_DefinitionList.self) {
+        UnsafeMutableRawPointer(dqlite__definition_list__unpack(nil, $0, $1))
+    },
+    OracleMessage("StoredDefinitions", Dqlite_StoredDefinitions.self) {
+        UnsafeMutableRawPointer(dqlite__stored_definitions__unpack(nil, $0, $1))
+    },
 ]

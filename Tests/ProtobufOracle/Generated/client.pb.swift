@@ -1006,11 +1006,32 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
   /// Clears the value of `continuousBackup`. Subsequent reads from it will return its default value.
   public mutating func clearContinuousBackup() {_uniqueStorage()._continuousBackup = nil}
 
+  public var definitions: [Dqlite_DefinitionVersion] {
+    get {_storage._definitions}
+    set {_uniqueStorage()._definitions = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+public nonisolated struct Dqlite_DefinitionVersion: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var kind: String = String()
+
+  public var name: String = String()
+
+  public var version: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 public nonisolated struct Dqlite_ContinuousBackupReport: Sendable {
@@ -1077,6 +1098,8 @@ public nonisolated struct Dqlite_DatabaseReport: Sendable {
   public var size: UInt64 = 0
 
   public var freeSize: UInt64 = 0
+
+  public var definitions: [Dqlite_DefinitionVersion] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2921,7 +2944,7 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -2949,6 +2972,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _securityWarning: String = String()
     var _removed: Bool = false
     var _continuousBackup: Dqlite_ContinuousBackupReport? = nil
+    var _definitions: [Dqlite_DefinitionVersion] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -2984,6 +3008,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _securityWarning = source._securityWarning
       _removed = source._removed
       _continuousBackup = source._continuousBackup
+      _definitions = source._definitions
     }
   }
 
@@ -3027,6 +3052,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 23: try { try decoder.decodeSingularStringField(value: &_storage._securityWarning) }()
         case 24: try { try decoder.decodeSingularBoolField(value: &_storage._removed) }()
         case 25: try { try decoder.decodeSingularMessageField(value: &_storage._continuousBackup) }()
+        case 30: try { try decoder.decodeRepeatedMessageField(value: &_storage._definitions) }()
         default: break
         }
       }
@@ -3114,6 +3140,9 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       try { if let v = _storage._continuousBackup {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 25)
       } }()
+      if !_storage._definitions.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._definitions, fieldNumber: 30)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -3148,10 +3177,51 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._securityWarning != rhs_storage._securityWarning {return false}
         if _storage._removed != rhs_storage._removed {return false}
         if _storage._continuousBackup != rhs_storage._continuousBackup {return false}
+        if _storage._definitions != rhs_storage._definitions {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_DefinitionVersion: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".DefinitionVersion"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}name\0\u{1}version\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.kind) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.kind.isEmpty {
+      try visitor.visitSingularStringField(value: self.kind, fieldNumber: 1)
+    }
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 2)
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_DefinitionVersion, rhs: Dqlite_DefinitionVersion) -> Bool {
+    if lhs.kind != rhs.kind {return false}
+    if lhs.name != rhs.name {return false}
+    if lhs.version != rhs.version {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3289,7 +3359,7 @@ nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Dqlite_DatabaseReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".DatabaseReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}file_size\0\u{1}size\0\u{3}free_size\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}file_size\0\u{1}size\0\u{3}free_size\0\u{2}\u{6}definitions\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3301,6 +3371,7 @@ nonisolated extension Dqlite_DatabaseReport: SwiftProtobuf.Message, SwiftProtobu
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.fileSize) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.size) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.freeSize) }()
+      case 10: try { try decoder.decodeRepeatedMessageField(value: &self.definitions) }()
       default: break
       }
     }
@@ -3319,6 +3390,9 @@ nonisolated extension Dqlite_DatabaseReport: SwiftProtobuf.Message, SwiftProtobu
     if self.freeSize != 0 {
       try visitor.visitSingularUInt64Field(value: self.freeSize, fieldNumber: 4)
     }
+    if !self.definitions.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.definitions, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3327,6 +3401,7 @@ nonisolated extension Dqlite_DatabaseReport: SwiftProtobuf.Message, SwiftProtobu
     if lhs.fileSize != rhs.fileSize {return false}
     if lhs.size != rhs.size {return false}
     if lhs.freeSize != rhs.freeSize {return false}
+    if lhs.definitions != rhs.definitions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

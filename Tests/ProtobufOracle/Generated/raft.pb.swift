@@ -372,6 +372,8 @@ public nonisolated struct Dqlite_SnapshotFileEnd: Sendable {
 
   public var digest: UInt64 = 0
 
+  public var definitions: Data = Data()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1214,7 +1216,7 @@ nonisolated extension Dqlite_SnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_SnapshotFileEnd: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SnapshotFileEnd"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}intent\0\u{1}digest\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}intent\0\u{1}digest\0\u{1}definitions\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1224,6 +1226,7 @@ nonisolated extension Dqlite_SnapshotFileEnd: SwiftProtobuf.Message, SwiftProtob
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.intent) }()
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.digest) }()
+      case 3: try { try decoder.decodeSingularBytesField(value: &self.definitions) }()
       default: break
       }
     }
@@ -1236,12 +1239,16 @@ nonisolated extension Dqlite_SnapshotFileEnd: SwiftProtobuf.Message, SwiftProtob
     if self.digest != 0 {
       try visitor.visitSingularFixed64Field(value: self.digest, fieldNumber: 2)
     }
+    if !self.definitions.isEmpty {
+      try visitor.visitSingularBytesField(value: self.definitions, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_SnapshotFileEnd, rhs: Dqlite_SnapshotFileEnd) -> Bool {
     if lhs.intent != rhs.intent {return false}
     if lhs.digest != rhs.digest {return false}
+    if lhs.definitions != rhs.definitions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

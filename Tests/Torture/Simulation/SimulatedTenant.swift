@@ -49,7 +49,9 @@ struct SimulatedTenant {
             }
         case 2: if (try? await client.execute("VACUUM")) != nil { await self.cluster.count(.vacuumedTenant) }
         default:
-            let statements = self.statements(version)
+            // Leaders without clients lack the definitions of this index, and refuse the change.
+            let hasIndex = self.cluster.plan.firstVersion == nil && name == "tenant-3.db"
+            let statements = self.statements(version) + (hasIndex ? [TenantDefinitions.index] : [])
             await self.change(to: version, nil) { try await client.transact(statements) }
         }
     }
@@ -80,6 +82,9 @@ struct SimulatedTenant {
             if let situation { await self.cluster.count(situation) }
         } catch {
             self.cluster.trace("\(self.name) may lack version \(version): \(error)")
+            if (error as? DqliteError)?.server?.message.contains("REINDEX") == true {
+                self.cluster.report(.node, "\(self.name) has lost the record of its definitions: \(error)")
+            }
             if Outcome(error) == .acknowledged { self.acknowledged = version }
             guard Outcome(error) == .unknown else { return }
             self.unknown.insert(version)

@@ -63,6 +63,7 @@ typedef struct Dqlite__RaiseVersionResponse Dqlite__RaiseVersionResponse;
 typedef struct Dqlite__ListSessionsResponse Dqlite__ListSessionsResponse;
 typedef struct Dqlite__SessionReport Dqlite__SessionReport;
 typedef struct Dqlite__NodeReport Dqlite__NodeReport;
+typedef struct Dqlite__DefinitionVersion Dqlite__DefinitionVersion;
 typedef struct Dqlite__ContinuousBackupReport Dqlite__ContinuousBackupReport;
 typedef struct Dqlite__MemberReport Dqlite__MemberReport;
 typedef struct Dqlite__DatabaseReport Dqlite__DatabaseReport;
@@ -1278,6 +1279,11 @@ struct  Dqlite__NodeReport
    * Whether the node knows that it was removed from the cluster.
    */
   protobuf_c_boolean removed;
+  /*
+   * The functions, collations, and modules that the node has from its application and its extensions, in order.
+   */
+  size_t n_definitions;
+  Dqlite__DefinitionVersion **definitions;
   Dqlite__NodeReport__OptionalContinuousBackupCase optional_continuous_backup_case;
   union {
     Dqlite__ContinuousBackupReport *continuous_backup;
@@ -1285,7 +1291,31 @@ struct  Dqlite__NodeReport
 };
 #define DQLITE__NODE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+
+
+/*
+ * A function, a collation, or a module for virtual tables that SQLite itself does not have.
+ */
+struct  Dqlite__DefinitionVersion
+{
+  ProtobufCMessage base;
+  /*
+   * "function", "collation", or "module".
+   */
+  char *kind;
+  /*
+   * The name, with ASCII letters in lowercase.
+   */
+  char *name;
+  /*
+   * The version. Zero if a database was imported without the definition, so that its version is not known.
+   */
+  uint64_t version;
+};
+#define DQLITE__DEFINITION_VERSION__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__definition_version__descriptor) \
+    , (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0 }
 
 
 /*
@@ -1398,10 +1428,15 @@ struct  Dqlite__DatabaseReport
    * Bytes of `size` that are in free pages, which VACUUM would release.
    */
   uint64_t free_size;
+  /*
+   * The definitions on which its schema depends, in order.
+   */
+  size_t n_definitions;
+  Dqlite__DefinitionVersion **definitions;
 };
 #define DQLITE__DATABASE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__database_report__descriptor) \
-    , (char *)protobuf_c_empty_string, 0, 0, 0 }
+    , (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL }
 
 
 /*
@@ -2554,6 +2589,25 @@ Dqlite__NodeReport *
 void   dqlite__node_report__free_unpacked
                      (Dqlite__NodeReport *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__DefinitionVersion methods */
+void   dqlite__definition_version__init
+                     (Dqlite__DefinitionVersion         *message);
+size_t dqlite__definition_version__get_packed_size
+                     (const Dqlite__DefinitionVersion   *message);
+size_t dqlite__definition_version__pack
+                     (const Dqlite__DefinitionVersion   *message,
+                      uint8_t             *out);
+size_t dqlite__definition_version__pack_to_buffer
+                     (const Dqlite__DefinitionVersion   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__DefinitionVersion *
+       dqlite__definition_version__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__definition_version__free_unpacked
+                     (Dqlite__DefinitionVersion *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__ContinuousBackupReport methods */
 void   dqlite__continuous_backup_report__init
                      (Dqlite__ContinuousBackupReport         *message);
@@ -2944,6 +2998,9 @@ typedef void (*Dqlite__SessionReport_Closure)
 typedef void (*Dqlite__NodeReport_Closure)
                  (const Dqlite__NodeReport *message,
                   void *closure_data);
+typedef void (*Dqlite__DefinitionVersion_Closure)
+                 (const Dqlite__DefinitionVersion *message,
+                  void *closure_data);
 typedef void (*Dqlite__ContinuousBackupReport_Closure)
                  (const Dqlite__ContinuousBackupReport *message,
                   void *closure_data);
@@ -3039,6 +3096,7 @@ extern const ProtobufCMessageDescriptor dqlite__raise_version_response__descript
 extern const ProtobufCMessageDescriptor dqlite__list_sessions_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__session_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__node_report__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__definition_version__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__continuous_backup_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__member_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__database_report__descriptor;

@@ -22,6 +22,8 @@ typedef struct Dqlite__UndoCommand Dqlite__UndoCommand;
 typedef struct Dqlite__CheckpointCommand Dqlite__CheckpointCommand;
 typedef struct Dqlite__WritesCommand Dqlite__WritesCommand;
 typedef struct Dqlite__PartCommand Dqlite__PartCommand;
+typedef struct Dqlite__DefinitionsCommand Dqlite__DefinitionsCommand;
+typedef struct Dqlite__DefinitionList Dqlite__DefinitionList;
 typedef struct Dqlite__Receipts Dqlite__Receipts;
 typedef struct Dqlite__Receipt Dqlite__Receipt;
 
@@ -172,6 +174,44 @@ struct  Dqlite__PartCommand
 #define DQLITE__PART_COMMAND__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__part_command__descriptor) \
     , 0, 0, {0,NULL} }
+
+
+/*
+ * The pages of transactions that have changed the definitions on which the schema of their database depends. Only a
+ * cluster with version 4 uses this command. A PartCommand can contain it in its last part.
+ */
+struct  Dqlite__DefinitionsCommand
+{
+  ProtobufCMessage base;
+  /*
+   * A DefinitionList in the protobuf encoding. It replaces that of the database.
+   */
+  ProtobufCBinaryData definitions;
+  /*
+   * A FramesCommand or a WritesCommand, including its first 8 bytes.
+   */
+  ProtobufCBinaryData command;
+};
+#define DQLITE__DEFINITIONS_COMMAND__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__definitions_command__descriptor) \
+    , {0,NULL}, {0,NULL} }
+
+
+/*
+ * The definitions on which the schema of a database depends. Every command that leaves a database blank empties it.
+ */
+struct  Dqlite__DefinitionList
+{
+  ProtobufCMessage base;
+  /*
+   * The definitions, in order.
+   */
+  size_t n_definitions;
+  Dqlite__DefinitionVersion **definitions;
+};
+#define DQLITE__DEFINITION_LIST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__definition_list__descriptor) \
+    , 0,NULL }
 
 
 /*
@@ -350,6 +390,44 @@ Dqlite__PartCommand *
 void   dqlite__part_command__free_unpacked
                      (Dqlite__PartCommand *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__DefinitionsCommand methods */
+void   dqlite__definitions_command__init
+                     (Dqlite__DefinitionsCommand         *message);
+size_t dqlite__definitions_command__get_packed_size
+                     (const Dqlite__DefinitionsCommand   *message);
+size_t dqlite__definitions_command__pack
+                     (const Dqlite__DefinitionsCommand   *message,
+                      uint8_t             *out);
+size_t dqlite__definitions_command__pack_to_buffer
+                     (const Dqlite__DefinitionsCommand   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__DefinitionsCommand *
+       dqlite__definitions_command__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__definitions_command__free_unpacked
+                     (Dqlite__DefinitionsCommand *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__DefinitionList methods */
+void   dqlite__definition_list__init
+                     (Dqlite__DefinitionList         *message);
+size_t dqlite__definition_list__get_packed_size
+                     (const Dqlite__DefinitionList   *message);
+size_t dqlite__definition_list__pack
+                     (const Dqlite__DefinitionList   *message,
+                      uint8_t             *out);
+size_t dqlite__definition_list__pack_to_buffer
+                     (const Dqlite__DefinitionList   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__DefinitionList *
+       dqlite__definition_list__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__definition_list__free_unpacked
+                     (Dqlite__DefinitionList *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__Receipts methods */
 void   dqlite__receipts__init
                      (Dqlite__Receipts         *message);
@@ -408,6 +486,12 @@ typedef void (*Dqlite__WritesCommand_Closure)
 typedef void (*Dqlite__PartCommand_Closure)
                  (const Dqlite__PartCommand *message,
                   void *closure_data);
+typedef void (*Dqlite__DefinitionsCommand_Closure)
+                 (const Dqlite__DefinitionsCommand *message,
+                  void *closure_data);
+typedef void (*Dqlite__DefinitionList_Closure)
+                 (const Dqlite__DefinitionList *message,
+                  void *closure_data);
 typedef void (*Dqlite__Receipts_Closure)
                  (const Dqlite__Receipts *message,
                   void *closure_data);
@@ -426,6 +510,8 @@ extern const ProtobufCMessageDescriptor dqlite__undo_command__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__checkpoint_command__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__writes_command__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__part_command__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__definitions_command__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__definition_list__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__receipts__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__receipt__descriptor;
 

@@ -531,10 +531,14 @@ struct  Dqlite__SnapshotFileEnd
    * the value 4 says that the sender has no good copy of the database, and has sent a blank page instead.
    */
   uint64_t digest;
+  /*
+   * The DefinitionList of the database after the entry at `intent`, in the protobuf encoding.
+   */
+  ProtobufCBinaryData definitions;
 };
 #define DQLITE__SNAPSHOT_FILE_END__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__snapshot_file_end__descriptor) \
-    , 0, 0 }
+    , 0, 0, {0,NULL} }
 
 
 /*

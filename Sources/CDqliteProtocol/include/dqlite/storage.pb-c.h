@@ -21,6 +21,7 @@ typedef struct Dqlite__EntriesRecord Dqlite__EntriesRecord;
 typedef struct Dqlite__CheckpointRecord Dqlite__CheckpointRecord;
 typedef struct Dqlite__CheckpointedFile Dqlite__CheckpointedFile;
 typedef struct Dqlite__StoredDigest Dqlite__StoredDigest;
+typedef struct Dqlite__StoredDefinitions Dqlite__StoredDefinitions;
 typedef struct Dqlite__ConfigurationRecord Dqlite__ConfigurationRecord;
 typedef struct Dqlite__CutRecord Dqlite__CutRecord;
 typedef struct Dqlite__TermAndVote Dqlite__TermAndVote;
@@ -233,6 +234,23 @@ struct  Dqlite__StoredDigest
 #define DQLITE__STORED_DIGEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__stored_digest__descriptor) \
     , 0 }
+
+
+/*
+ * Follows a StoredDigest in the same log record, unless it is empty. If any database of an InstallationRecord has one,
+ * the file has one for each database, after all digests. Only a cluster with version 4 has such databases.
+ */
+struct  Dqlite__StoredDefinitions
+{
+  ProtobufCMessage base;
+  /*
+   * The DefinitionList of the database after the entry at its `intent`, in the protobuf encoding.
+   */
+  ProtobufCBinaryData definitions;
+};
+#define DQLITE__STORED_DEFINITIONS__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__stored_definitions__descriptor) \
+    , {0,NULL} }
 
 
 /*
@@ -617,6 +635,25 @@ Dqlite__StoredDigest *
 void   dqlite__stored_digest__free_unpacked
                      (Dqlite__StoredDigest *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__StoredDefinitions methods */
+void   dqlite__stored_definitions__init
+                     (Dqlite__StoredDefinitions         *message);
+size_t dqlite__stored_definitions__get_packed_size
+                     (const Dqlite__StoredDefinitions   *message);
+size_t dqlite__stored_definitions__pack
+                     (const Dqlite__StoredDefinitions   *message,
+                      uint8_t             *out);
+size_t dqlite__stored_definitions__pack_to_buffer
+                     (const Dqlite__StoredDefinitions   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__StoredDefinitions *
+       dqlite__stored_definitions__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__stored_definitions__free_unpacked
+                     (Dqlite__StoredDefinitions *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__ConfigurationRecord methods */
 void   dqlite__configuration_record__init
                      (Dqlite__ConfigurationRecord         *message);
@@ -770,6 +807,9 @@ typedef void (*Dqlite__CheckpointedFile_Closure)
 typedef void (*Dqlite__StoredDigest_Closure)
                  (const Dqlite__StoredDigest *message,
                   void *closure_data);
+typedef void (*Dqlite__StoredDefinitions_Closure)
+                 (const Dqlite__StoredDefinitions *message,
+                  void *closure_data);
 typedef void (*Dqlite__ConfigurationRecord_Closure)
                  (const Dqlite__ConfigurationRecord *message,
                   void *closure_data);
@@ -804,6 +844,7 @@ extern const ProtobufCMessageDescriptor dqlite__entries_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__checkpoint_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__checkpointed_file__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__stored_digest__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__stored_definitions__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__configuration_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cut_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__term_and_vote__descriptor;

@@ -29,6 +29,8 @@ public struct DqliteBackupReader: Sendable {
     private let storage: any DqliteBackupStorage
     private let history: History
     package var work = WorkProgress()
+    /// The extensions with which restored files are checked.
+    package var definitions = LoadedDefinitions.none
 
     /// Lists the backup of a cluster.
     ///
@@ -156,7 +158,7 @@ public struct DqliteBackupReader: Sendable {
         try await assembly.run()
         for target in targets where target.failure == nil {
             self.work.report("Checking \(target.entry.name.debugDescription)")
-            try await target.file?.finish()
+            try await target.file?.finish(with: self.definitions)
         }
         return targets.compactMap { target in target.failure.map { (target.entry, $0) } }
     }

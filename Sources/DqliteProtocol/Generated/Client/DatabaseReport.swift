@@ -12,6 +12,8 @@ public struct DatabaseReport: Hashable, Sendable {
     public var size: UInt64 = 0
     /// Bytes of `size` that are in free pages, which VACUUM would release.
     public var freeSize: UInt64 = 0
+    /// The definitions on which its schema depends, in order.
+    public var definitions: [DefinitionVersion] = []
 
     @inlinable
     public init(name: String = "", fileSize: UInt64 = 0) {
@@ -34,6 +36,7 @@ extension DatabaseReport: ProtobufMessage {
         if self.fileSize != 0 { size &+= 1 &+ varintSize(self.fileSize) }
         if self.size != 0 { size &+= 1 &+ varintSize(self.size) }
         if self.freeSize != 0 { size &+= 1 &+ varintSize(self.freeSize) }
+        for element in self.definitions { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         return size
     }
 
@@ -43,6 +46,7 @@ extension DatabaseReport: ProtobufMessage {
         if self.fileSize != 0 { writer.varint(self.fileSize, key: ProtobufKey.fileSize) }
         if self.size != 0 { writer.varint(self.size, key: ProtobufKey.size) }
         if self.freeSize != 0 { writer.varint(self.freeSize, key: ProtobufKey.freeSize) }
+        for element in self.definitions { writer.message(element, key: ProtobufKey.definitions) }
     }
 
     @inlinable
@@ -54,6 +58,9 @@ extension DatabaseReport: ProtobufMessage {
             case ProtobufKey.fileSize: self.fileSize = try reader.varint()
             case ProtobufKey.size: self.size = try reader.varint()
             case ProtobufKey.freeSize: self.freeSize = try reader.varint()
+            case ProtobufKey.definitions:
+                reader.reserveCapacity(of: &self.definitions, key: key)
+                self.definitions.append(try reader.nestedMessage())
             default: try reader.skip(key)
             }
         }
@@ -67,5 +74,6 @@ extension DatabaseReport {
         @inlinable public static var fileSize: UInt32 { 16 }
         @inlinable public static var size: UInt32 { 24 }
         @inlinable public static var freeSize: UInt32 { 32 }
+        @inlinable public static var definitions: UInt32 { 82 }
     }
 }

@@ -55,6 +55,8 @@ public struct NodeReport: Hashable, Sendable {
     public var removed: Bool = false
     /// The continuous backup, if the node has a storage for it.
     public var continuousBackup: ContinuousBackupReport? = nil
+    /// The functions, collations, and modules that the node has from its application and its extensions, in order.
+    public var definitions: [DefinitionVersion] = []
 
     @inlinable
     public init(
@@ -143,6 +145,7 @@ extension NodeReport: ProtobufMessage {
         if !self.securityWarning.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.securityWarning.utf8.count) }
         if self.removed { size &+= 3 }
         if let value = self.continuousBackup { size &+= 2 &+ lengthDelimitedSize(value.protobufEncodedSize) }
+        for element in self.definitions { size &+= 2 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         return size
     }
 
@@ -175,6 +178,7 @@ extension NodeReport: ProtobufMessage {
         if !self.securityWarning.isEmpty { writer.string(self.securityWarning, key: ProtobufKey.securityWarning) }
         if self.removed { writer.varint(1, key: ProtobufKey.removed) }
         if let value = self.continuousBackup { writer.message(value, key: ProtobufKey.continuousBackup) }
+        for element in self.definitions { writer.message(element, key: ProtobufKey.definitions) }
     }
 
     @inlinable
@@ -212,6 +216,9 @@ extension NodeReport: ProtobufMessage {
             case ProtobufKey.removed: self.removed = try reader.varint() != 0
             case ProtobufKey.continuousBackup:
                 self.continuousBackup = try reader.nestedMessage(after: self.continuousBackup) as ContinuousBackupReport
+            case ProtobufKey.definitions:
+                reader.reserveCapacity(of: &self.definitions, key: key)
+                self.definitions.append(try reader.nestedMessage())
             default: try reader.skip(key)
             }
         }
@@ -246,5 +253,6 @@ extension NodeReport {
         @inlinable public static var securityWarning: UInt32 { 186 }
         @inlinable public static var removed: UInt32 { 192 }
         @inlinable public static var continuousBackup: UInt32 { 202 }
+        @inlinable public static var definitions: UInt32 { 242 }
     }
 }

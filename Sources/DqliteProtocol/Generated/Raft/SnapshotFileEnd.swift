@@ -9,6 +9,8 @@ public struct SnapshotFileEnd: Hashable, Sendable {
     /// Digest of the database after the entry at `intent`, or zero if it is not known. Digests are odd. From version 4
     /// on, the value 4 says that the sender has no good copy of the database, and has sent a blank page instead.
     public var digest: UInt64 = 0
+    /// The DefinitionList of the database after the entry at `intent`, in the protobuf encoding.
+    @usableFromInline package var definitions: [UInt8] = []
 
     @inlinable
     public init(intent: UInt64 = 0) {
@@ -27,7 +29,9 @@ extension SnapshotFileEnd: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        32
+        var size = 40
+        size &+= roundedUpToWord(self.definitions.count)
+        return size
     }
 
     @inlinable
@@ -36,6 +40,7 @@ extension SnapshotFileEnd: DqliteMessage {
         let header = writer.openLength()
         writer.word(self.intent)
         writer.word(self.digest)
+        self.definitions.withUnsafeBytes { writer.blob($0) }
         writer.closeLength(header)
     }
 
@@ -46,6 +51,7 @@ extension SnapshotFileEnd: DqliteMessage {
         var header = try reader.part(try reader.length())
         self.intent = try header.word()
         self.digest = header.isAtEnd ? 0 : try header.word()
+        self.definitions = header.isAtEnd ? [] : [UInt8](try header.blobBytes())
     }
 }
 
@@ -57,6 +63,7 @@ extension SnapshotFileEnd: ProtobufMessage {
         var size = 0
         if self.intent != 0 { size &+= 1 &+ varintSize(self.intent) }
         if self.digest != 0 { size &+= 9 }
+        if !self.definitions.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.definitions.count) }
         return size
     }
 
@@ -64,6 +71,7 @@ extension SnapshotFileEnd: ProtobufMessage {
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.intent != 0 { writer.varint(self.intent, key: ProtobufKey.intent) }
         if self.digest != 0 { writer.fixed64(self.digest, key: ProtobufKey.digest) }
+        if !self.definitions.isEmpty { writer.bytes(self.definitions, key: ProtobufKey.definitions) }
     }
 
     @inlinable
@@ -73,6 +81,7 @@ extension SnapshotFileEnd: ProtobufMessage {
             switch key {
             case ProtobufKey.intent: self.intent = try reader.varint()
             case ProtobufKey.digest: self.digest = try reader.fixed64()
+            case ProtobufKey.definitions: self.definitions = [UInt8](try reader.bytes())
             default: try reader.skip(key)
             }
         }
@@ -84,5 +93,6 @@ extension SnapshotFileEnd {
     public enum ProtobufKey {
         @inlinable public static var intent: UInt32 { 8 }
         @inlinable public static var digest: UInt32 { 17 }
+        @inlinable public static var definitions: UInt32 { 26 }
     }
 }

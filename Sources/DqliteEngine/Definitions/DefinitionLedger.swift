@@ -1,0 +1,113 @@
+internal import DqliteRaft
+internal import Synchronization
+
+/// The ``DefinitionRecord`` of an open database, which changes together with its pages (rule 67).
+final class DefinitionLedger: Sendable {
+    /// A change of the schema by the transactions of a batch.
+    struct Change {
+        /// The new record, or `nil` if it stays the same.
+        var record: DefinitionRecord?
+    }
+
+    private struct State {
+        /// The record of the newest checkpoint, and those of later entries. The last entry may not be applied yet.
+        var history: [(index: LogIndex, record: DefinitionRecord)]
+        var applied: DefinitionRecord
+        /// The record after the transactions on an overlay, and their change that is not in a batch yet.
+        var overlay: (generation: UInt64, record: DefinitionRecord, uncut: Change?)?
+        /// The definitions that statements on an overlay may have added to the schema, before the record shows them.
+        var introduced: (generation: UInt64, keys: Set<DefinitionKey>) = (0, [])
+        /// The version of the schema in the newest entry of another leader.
+        var schemaVersion: UInt32?
+
+        var newest: DefinitionRecord { self.history[self.history.count - 1].record }
+    }
+
+    private let state: Mutex<State>
+    private let changes = Atomic<UInt64>(0)
+
+    /// - Parameter index: The entry after which the database has this record.
+    init(_ record: DefinitionRecord, at index: LogIndex) {
+        self.state = Mutex(State(history: [(index, record)], applied: record))
+    }
+
+    /// A number that increases after each change of the record or the schema. Read it before them.
+    var changeCount: UInt64 { self.changes.load(ordering: .acquiring) }
+
+    private func change(_ body: (inout State) -> Void) {
+        self.state.withLock { body(&$0) }
+        self.changes.add(1, ordering: .releasing)
+    }
+
+    // MARK: The committed view
+
+    var applied: DefinitionRecord { self.state.withLock { $0.applied } }
+
+    /// The records that a snapshot can have if it opens now. They differ while an entry is being applied.
+    var committed: [DefinitionRecord] { self.state.withLock { [$0.applied, $0.newest] } }
+
+    /// Announces the record of a committed entry. Call this before a reader or a checkpoint can see its pages.
+    func willApply(_ record: DefinitionRecord, at index: LogIndex) {
+        self.change { state in
+            // Redo passes entries up to the intent again.
+            guard index > state.history[state.history.count - 1].index, record != state.newest else { return }
+            state.history.append((index, record))
+        }
+    }
+
+    /// Records that the pages of an entry are applied, which has changed the schema or the record.
+    func schemaHasChanged() { self.change { $0.applied = $0.newest } }
+
+    /// Does the same if an applied entry has a new version of the schema.
+    func applied(schemaVersion: UInt32) {
+        let earlier = self.state.withLock { exchange(&$0.schemaVersion, with: schemaVersion) }
+        if earlier != schemaVersion { self.schemaHasChanged() }
+    }
+
+    /// Returns the record after an applied entry, and forgets the earlier ones.
+    func recordForCheckpoint(at index: LogIndex) -> DefinitionRecord {
+        self.state.withLock { state in
+            state.history.removeFirst(state.history.lastIndex { $0.index <= index } ?? 0)
+            return state.history[0].record
+        }
+    }
+
+    // MARK: Overlays
+
+    /// Returns the record after all transactions on the overlay with this generation.
+    func record(ofOverlay generation: UInt64) -> DefinitionRecord {
+        self.state.withLock { state in
+            state.overlay.flatMap { $0.generation == generation ? $0.record : nil } ?? state.newest
+        }
+    }
+
+    /// Announces definitions that a statement is about to use in the schema, with the versions of this node.
+    func introduce(_ keys: Set<DefinitionKey>, onOverlay generation: UInt64) {
+        self.state.withLock { state in
+            if state.introduced.generation != generation { state.introduced = (generation, []) }
+            state.introduced.keys.formUnion(keys)
+        }
+    }
+
+    func introduced(onOverlay generation: UInt64) -> Set<DefinitionKey> {
+        self.state.withLock { $0.introduced.generation == generation ? $0.introduced.keys : [] }
+    }
+
+    /// Records that a transaction has changed the schema. Call this in the lane, before its pages can be cut.
+    func commit(_ record: DefinitionRecord, onOverlay generation: UInt64) {
+        self.change { state in
+            let earlier = state.overlay?.generation == generation ? state.overlay : nil
+            let isNew = record != earlier?.record ?? state.newest
+            state.overlay = (generation, record, Change(record: isNew ? record : earlier?.uncut?.record))
+        }
+    }
+
+    /// Returns the change for a batch that was just cut, or `nil` if there is none.
+    func takeChange(ofOverlay generation: UInt64) -> Change? {
+        self.state.withLock { state in
+            guard state.overlay?.generation == generation else { return nil }
+            defer { state.overlay?.uncut = nil }
+            return state.overlay?.uncut
+        }
+    }
+}

@@ -1,0 +1,61 @@
+package import DqliteProtocol
+internal import DqliteWire
+
+/// The name of a function, a collation, or a module for virtual tables.
+package struct DefinitionKey: Hashable, Comparable, Sendable, CustomStringConvertible {
+    package enum Kind: String, Sendable { case function, collation, module }
+
+    package let kind: Kind
+    package let name: String
+
+    /// SQLite ignores the case of ASCII letters, and only of these.
+    package init(_ kind: Kind, _ name: String) {
+        self.kind = kind
+        self.name = String(decoding: name.utf8.map { (65...90).contains($0) ? $0 + 32 : $0 }, as: UTF8.self)
+    }
+
+    package var description: String { "the \(self.kind.rawValue) \(self.name.replacingControls(with: " "))" }
+
+    package static func < (left: Self, right: Self) -> Bool {
+        (left.kind.rawValue, left.name) < (right.kind.rawValue, right.name)
+    }
+}
+
+/// The versions of the definitions on which the schema of a database depends (rule 67), or of those that a node has.
+package struct DefinitionRecord: Hashable, Sendable {
+    /// The version of a definition that a file needed, but that was not at hand when the file was imported.
+    package static let unknown: UInt64 = 0
+
+    package var versions: [DefinitionKey: UInt64] = [:]
+
+    package init() {}
+
+    /// Decodes a record. Entries and checkpoint records have checksums, so the bytes are intact.
+    package init(_ bytes: [UInt8]) {
+        guard !bytes.isEmpty else { return }
+        let list = bytes.withUnsafeBytes { bytes -> DefinitionList? in
+            var reader = ProtobufReader(bytes, message: DefinitionList.messageName)
+            return try? DefinitionList(protobuf: &reader)
+        }
+        for item in list?.definitions ?? [] {
+            guard let kind = DefinitionKey.Kind(rawValue: item.kind) else { continue }
+            self.versions[DefinitionKey(kind, item.name)] = item.version
+        }
+    }
+
+    package var bytes: [UInt8] { self.versions.isEmpty ? [] : DefinitionList(definitions: self.list).protobufBytes() }
+
+    package var list: [DefinitionVersion] {
+        self.versions.sorted { $0.key < $1.key }.map { key, version in
+            DefinitionVersion(kind: key.kind.rawValue, name: key.name, version: version)
+        }
+    }
+
+    /// The definitions whose version is not known, in order.
+    package var unknownKeys: [DefinitionKey] { self.versions.filter { $0.value == Self.unknown }.keys.sorted() }
+
+    /// Returns the definitions that both records have, but in different versions.
+    func conflicts(with other: DefinitionRecord) -> Set<DefinitionKey> {
+        Set(self.versions.filter { other.versions[$0.key] ?? $0.value != $0.value }.keys)
+    }
+}

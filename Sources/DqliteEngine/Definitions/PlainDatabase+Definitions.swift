@@ -1,0 +1,71 @@
+internal import CSQLite
+
+extension PlainDatabase {
+    /// The number of unknown definitions that the record of an imported file lists at most.
+    private static let maximumUnknownCount = 100
+
+    static func inMemory(_ definitions: Definitions = .none) throws(EngineError) -> PlainDatabase {
+        try PlainDatabase("memory", options: "mode=memory", interruption: Interruption(), definitions: definitions)
+    }
+
+    /// Returns the names of the tables in which a virtual table keeps its data.
+    static func tables(ofVirtualTable definition: String, _ definitions: Definitions) throws(EngineError) -> [String] {
+        let database = try Self.inMemory(definitions)
+        try database.run(definition)
+        return try database.run(
+            "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0 AND name <> 'sqlite_sequence'")
+    }
+
+    /// Returns all functions, collations, and modules of a connection without tables.
+    func definedItems() throws(EngineError) -> Set<Definitions.Item> {
+        var items: Set<Definitions.Item> = []
+        try self.forEachStep(of: "PRAGMA function_list") { row in
+            items.insert(
+                Definitions.Item(
+                    key: DefinitionKey(.function, row.text(0)), argumentCount: sqlite3_column_int(row.handle, 4),
+                    isBuiltIn: sqlite3_column_int(row.handle, 1) != 0,
+                    isDirectOnly: sqlite3_column_int(row.handle, 5) & SQLITE_DIRECTONLY != 0))
+        }
+        try self.forEachStep(of: "PRAGMA collation_list") { items.insert(.init(key: .init(.collation, $0.text(1)))) }
+        try self.forEachStep(of: "PRAGMA module_list") { items.insert(.init(key: .init(.module, $0.text(0)))) }
+        return items
+    }
+
+    /// Returns the definitions on which the schema depends. Call this after ``check()``, which has shown that the
+    /// indexes match this connection's versions. The version of all others is not known.
+    func definitionRecord() throws(EngineError) -> DefinitionRecord {
+        let (own, builtIn) = (self.definitions.record.versions, Set(try Self.inMemory().definedItems().map(\.key)))
+        var record = DefinitionRecord()
+        var missing: Set<DefinitionKey> = []
+        let objects = "SELECT sql, type IN ('table', 'index'), quote(tbl_name) FROM sqlite_schema WHERE sql NOT NULL"
+        // An index can spell the name of its table in another case.
+        let unchecked = Set(self.uncheckedTables.map { $0.lowercased() })
+        try self.forEachStep(of: objects) { row in
+            let isUnchecked = row.text(1) == "1" && unchecked.contains(row.text(2).lowercased())
+            for key in SchemaText(row.text(0)).definitions {
+                if let version = own[key] {
+                    record.versions[key] = isUnchecked ? DefinitionRecord.unknown : record.versions[key] ?? version
+                    continue
+                }
+                // Keywords and table-valued functions look like calls too.
+                let (name, module) = (key.name, DefinitionKey(.module, key.name))
+                let isOther =
+                    builtIn.contains(module) || own[module] != nil || name.hasPrefix("pragma_")
+                    || (name != "regexp" && sqlite3_keyword_check(name, Int32(clamping: name.utf8.count)) != 0)
+                if !builtIn.contains(key), key.kind != .function || !isOther, name.utf8.count <= 255 {
+                    missing.insert(key)
+                }
+            }
+        }
+        for key in missing.sorted().prefix(Self.maximumUnknownCount) { record.versions[key] = DefinitionRecord.unknown }
+        return record
+    }
+
+    private func forEachStep(of sql: String, _ body: (PlainStatement) -> Void) throws(EngineError) {
+        let statement = try PlainStatement(self, sql)
+        while case let result = sqlite3_step(statement.handle), result != SQLITE_DONE {
+            guard result == SQLITE_ROW else { throw self.error }
+            body(statement)
+        }
+    }
+}

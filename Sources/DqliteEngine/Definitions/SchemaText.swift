@@ -1,0 +1,105 @@
+/// Finds the functions, collations, and modules that the SQL of a table, an index, a view, or a trigger names.
+///
+/// SQLite does not report them, least of all those that it lacks. This search misses none, but it also takes keywords
+/// before a parenthesis, and a few other names, for functions.
+struct SchemaText {
+    private enum Token: Equatable {
+        /// A keyword, a name, or a number, with ASCII letters in lowercase.
+        case word(String)
+        /// The content of any kind of quotes.
+        case quoted(String)
+        case symbol(Unicode.Scalar)
+
+        var name: String? {
+            switch self {
+            case .word(let name), .quoted(let name): name
+            case .symbol: nil
+            }
+        }
+    }
+
+    /// No expression follows these tokens directly.
+    private static let beforeOtherNames: [Token] =
+        [.symbol(".")]
+        + ["as", "exists", "into", "join", "recursive", "references", "table", "view", "with"].map { .word($0) }
+
+    private var tokens: [Token] = []
+
+    init(_ sql: String) {
+        var sql = sql
+        self.tokens = sql.withUTF8 { Self.tokens(of: UnsafeRawBufferPointer($0)) }
+    }
+
+    private subscript(index: Int) -> Token { self.tokens.indices.contains(index) ? self.tokens[index] : .symbol(";") }
+
+    var definitions: Set<DefinitionKey> {
+        if self[1] == .word("virtual") {
+            let module = self.tokens.firstIndex(of: .word("using")).flatMap { self[$0 + 1].name }
+            return module.map { [DefinitionKey(.module, $0)] } ?? []
+        }
+        // The expressions of a table are in parentheses inside the list of its columns.
+        let leastDepth = self[0] == .word("create") && self[1] == .word("table") ? 2 : 0
+        let isIndex = self[1] == .word("index") || self[1] == .word("unique")
+        let indexedTable = isIndex ? self.tokens.firstIndex(of: .word("on")).map { $0 + 1 } : nil
+        let closings = self.closings
+        var keys: Set<DefinitionKey> = []
+        var depth = 0
+        for (index, token) in self.tokens.enumerated() {
+            depth += token == .symbol("(") ? 1 : token == .symbol(")") ? -1 : 0
+            guard let name = token.name else { continue }
+            let previous = self[index - 1]
+            if previous == .word("collate") {
+                keys.insert(DefinitionKey(.collation, name))
+            } else if depth < leastDepth || index == indexedTable {
+                continue
+            } else if token == .word("regexp") {
+                let isColumn = [.symbol("("), .symbol(","), .symbol(".")].contains(previous)
+                if !isColumn || closings[index + 1] != nil { keys.insert(DefinitionKey(.function, name)) }
+            } else if let end = closings[index + 1], !Self.beforeOtherNames.contains(previous),
+                // A common table expression begins like a call.
+                self[end + 1] != .word("as") || self[end + 2] != .symbol("(")
+            {
+                keys.insert(DefinitionKey(.function, name))
+            }
+        }
+        return keys
+    }
+
+    /// The position of the closing parenthesis for that of each opening one.
+    private var closings: [Int: Int] {
+        var (open, closings) = ([Int](), [Int: Int]())
+        for (index, token) in self.tokens.enumerated() {
+            if token == .symbol("(") { open.append(index) }
+            if token == .symbol(")"), let start = open.popLast() { closings[start] = index }
+        }
+        return closings
+    }
+
+    private static func tokens(of sql: UnsafeRawBufferPointer) -> [Token] {
+        var tokens: [Token] = []
+        var index = 0
+        while case let start = SQLText.firstToken(in: sql, from: index, skippingSemicolons: false), start < sql.count {
+            index = start + 1
+            switch Unicode.Scalar(sql[start]) {
+            case "'", "\"", "`", "[":
+                let end = sql[start] == UInt8(ascii: "[") ? UInt8(ascii: "]") : sql[start]
+                var content: [UInt8] = []
+                while index < sql.count {
+                    index += 1
+                    if sql[index - 1] == end {
+                        // Two quotes stand for one.
+                        guard end == sql[start], index < sql.count, sql[index] == end else { break }
+                        index += 1
+                    }
+                    content.append(sql[index - 1])
+                }
+                tokens.append(.quoted(String(decoding: content, as: UTF8.self)))
+            case _ where SQLText.isInWord(sql[start]):
+                while index < sql.count, SQLText.isInWord(sql[index]) { index += 1 }
+                tokens.append(.word(DefinitionKey(.function, String(decoding: sql[start..<index], as: UTF8.self)).name))
+            case let symbol: tokens.append(.symbol(symbol))
+            }
+        }
+        return tokens
+    }
+}

@@ -1,0 +1,66 @@
+import QueryGeneration
+import Testing
+
+/// The functions and collations of `queries.conf`.
+@Suite struct DeclaredFunctionTests {
+    private func generate(_ query: String, settings: String = "") -> (code: String, messages: String) {
+        let schema = """
+            CREATE TABLE t (id INTEGER PRIMARY KEY, name TEXT NOT NULL COLLATE caseless CHECK (name REGEXP '.'),
+                note TEXT, size INTEGER NOT NULL AS (score(name, 1)) STORED) STRICT;
+            CREATE UNIQUE INDEX t_name ON t (fold(name));
+            INSERT INTO t (name) VALUES ('a'), ('b');
+            """
+        let declarations = """
+            function: fold(TEXT) TEXT
+            function: regexp(TEXT, TEXT) INTEGER
+            function: score ( text?, REAL ) INTEGER
+            function: token() BLOB?
+            aggregate: product(REAL) REAL
+            collation: caseless
+
+            """
+        let result = QueryGeneration(
+            migrations: [SourceFile(path: "0001_schema.sql", text: schema)],
+            queries: [SourceFile(path: "query.sql", text: "-- name: run :many\n-- scan: ok\n" + query)],
+            configuration: SourceFile(path: "queries.conf", text: declarations + settings))
+        return (result.files.first?.text ?? "", result.diagnostics.map { "\($0)" }.joined())
+    }
+
+    @Test(arguments: [
+        ("fold(name)", "String"), ("fold(note)", "String?"), ("score(note, id)", "Int"), ("token()", "[UInt8]?"),
+        ("product(id)", "Double"),
+    ])
+    func resultHasDeclaredType(_ expression: String, _ type: String) {
+        let (code, messages) = self.generate("SELECT 1 AS one, \(expression) AS value FROM t;")
+        #expect(messages == "" && code.contains(" value: \(type)\n"), "\(messages)\(code)")
+    }
+
+    @Test func parametersHaveDeclaredTypes() {
+        let (code, messages) = self.generate("SELECT score(:text, :weight) FROM t WHERE note REGEXP :pattern;")
+        #expect(
+            messages == "" && ["text: String", "weight: Double", "pattern: String"].allSatisfy { code.contains($0) })
+    }
+
+    @Test(arguments: [
+        ("fold(id)", "query.sql:3:8: error: argument 1 of fold must be TEXT, but is INTEGER"),
+        ("product(name)", "argument 1 of product must be REAL, but is TEXT"),
+        ("score(name, fold(name))", "argument 2 of score must be REAL, but is TEXT"),
+        ("fold(name, 1)", "wrong number of arguments"), ("flod(name)", "no such function: flod"),
+        ("1 FROM t WHERE name = 'a' COLLATE other UNION SELECT 1", "no such collation sequence: other"),
+    ])
+    func wrongCallIsAnError(_ expression: String, _ message: String) {
+        let messages = self.generate("SELECT \(expression) FROM t;").messages
+        #expect(messages.contains(message), "\(messages)")
+    }
+
+    @Test(arguments: [
+        ("function: f(STRING) TEXT", "instead of \"STRING\""), ("function: f(TEXT)", "instead of \"\""),
+        ("function: f TEXT", "expected NAME("), ("function: lower(TEXT) TEXT", "a function of SQLite"),
+        ("extension: missing.so", "cannot load the extension ./missing.so"),
+        ("extension: $NO_SUCH_EXTENSION", "set the variable NO_SUCH_EXTENSION"),
+    ])
+    func wrongDeclarationIsAnError(_ line: String, _ message: String) {
+        let messages = self.generate("SELECT 1;", settings: line).messages
+        #expect(messages.contains("queries.conf:7:") && messages.contains(message), "\(messages)")
+    }
+}
