@@ -1,7 +1,16 @@
 import ArgumentParser
 import DqliteClient
 import DqliteNode
+import DqliteTransport
 import Logging
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
 
 /// `dqlite import`, which adds a SQLite database to a running cluster or to a new node.
 struct ImportCommand: AsyncParsableCommand {
@@ -72,8 +81,31 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     private func add(_ name: String, from file: String) async throws {
-        if let directory = self.dataDir { return try await self.createNode(in: directory, with: name, from: file) }
-        try await cancelingOnSignals { [self] in try await self.send(name, from: file) }
+        do {
+            if let directory = self.dataDir { return try await self.createNode(in: directory, with: name, from: file) }
+            try await cancelingOnSignals { [self] in try await self.send(name, from: file) }
+        } catch {
+            guard !(error is ExitCode), let advice = self.advice(forText: file, in: name) else { throw error }
+            throw Refusal("\(error)\n" + advice)
+        }
+    }
+
+    /// Names the command that loads the file, if it is CSV or SQL.
+    private func advice(forText file: String, in name: String) -> String? {
+        var status = stat()
+        guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
+            let start = try? SmallFile.read(file, limit: 512), !start.isEmpty
+        else { return nil }
+        var decoder = TextDecoder(start: start, encoding: nil)
+        let text = decoder.decode(start)
+        guard text.allSatisfy({ $0 >= 0x20 || $0.isSpace }) else { return nil }
+        let path = file.contains(where: \.isWhitespace) ? "\"\(file)\"" : file
+        let isSQL =
+            file.lowercased().hasSuffix(".sql")
+            || ["PRAGMA ", "BEGIN", "CREATE ", "INSERT ", "--"].contains { text.starts(with: $0.utf8) }
+        let command = "dqlite sql --members … \(name) '\(isSQL ? ".read \(path)" : ".import \(path) TABLE")'"
+        return "The file is text. To load \(isSQL ? "SQL" : "CSV") into a running cluster, use:\n  "
+            + Terminal.safe(command)
     }
 
     private func send(_ name: String, from file: String) async throws {

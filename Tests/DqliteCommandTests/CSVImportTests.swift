@@ -41,6 +41,9 @@ struct CSVImportTests {
             #expect(try await node.sql(".import \(western) w").errors.contains("w.csv, line 2\n"))
             let decoded = try await node.sql(".import --encoding windows-1252 \(western) w\nSELECT * FROM w")
             #expect(decoded == Node.Ended(output: "a_1\ta_2\tcolumn3\tb\nZoë\t€\t“x”\t1,5\n"))
+
+            let advice = try await node.run([Node.program, "import", "--members", node.address, "shop", western])
+            #expect(advice.status == 1 && advice.errors.contains("shop '.import \(western) TABLE'"))
         }
     }
 
