@@ -132,7 +132,12 @@ struct RestoreCommand: AsyncParsableCommand {
             for gap in backup.gaps { text += "  missing  after \(gap.after), before \(gap.before)\n" }
             do {
                 let (moment, databases) = try await backup.databases(at: self.time)
-                let rows = databases.map { [$0.name, "\($0.size)", $0.isCurrent ? "" : "not stored yet"] }
+                let rows = databases.map {
+                    [
+                        $0.name, "\($0.size)",
+                        $0.lacksObjects ? "objects are missing" : $0.isCurrent ? "" : "not stored yet",
+                    ]
+                }
                 text += "Databases at \(moment):\n" + Terminal.table(["NAME", "BYTES", ""], rows)
             } catch let error as DqliteNodeError {
                 text += "Cannot list its databases: \(Terminal.safe(error.message))\n"

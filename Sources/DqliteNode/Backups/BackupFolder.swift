@@ -12,7 +12,7 @@
 /// ``BackupName``. A folder with such a name and a list is therefore a complete backup. The lock only avoids duplicate
 /// work, because some network file systems do not share their locks.
 package struct BackupFolder: Sendable {
-    private static let list = "databases.txt"
+    static let list = "databases.txt"
     /// The name of the list while the files in it are being deleted.
     private static let deletionList = "deleting.txt"
 
@@ -98,9 +98,9 @@ package struct BackupFolder: Sendable {
     }
 
     /// Adds the list of the databases to the folder with their files.
-    static func writeList(of databases: [String], in folder: String) throws {
+    static func writeList(of databases: [String], in folder: String, as name: String = Self.list) throws {
         let lines = databases.map { "\(Self.fileName(of: $0))\t\(Self.escaped($0))\n" }
-        let list = folder + "/" + Self.list
+        let list = folder + "/" + name
         let descriptor = try SnapshotFiles.create(list)
         defer { close(descriptor) }
         try SnapshotFiles.write(Array(lines.joined().utf8), to: descriptor, path: list)

@@ -224,7 +224,9 @@ struct ContinuousBackupTests {
         }
     }
 
-    @Test(arguments: ["bases", "rounds", "newest"]) func nextLeaderReplacesLostObjects(kind: String) async throws {
+    @Test(arguments: ["bases", "part", "rounds", "newest"]) func nextLeaderReplacesLostObjects(kind: String)
+        async throws
+    {
         try await BackupSite.with { site in
             try await site.withCluster(nodes: 1) { cluster, client in
                 try await client.execute(Self.ballast)
@@ -233,7 +235,9 @@ struct ContinuousBackupTests {
                     try await client.write(step...step)
                 }
                 await cluster.stop(1)
-                let names = try await site.objects(in: kind == "bases" ? kind : "rounds").filter { !$0.contains(".") }
+                let names = try await site.objects(in: ["bases", "part"].contains(kind) ? "bases" : "rounds").filter {
+                    $0.contains(".") == (kind == "part")
+                }
                 if kind == "newest" {
                     try await site.base.put(try #require(names.last), bytes: [1, 2, 3])
                 } else {
@@ -245,6 +249,37 @@ struct ContinuousBackupTests {
                 var ledger = try Ledger(path: site.path + "/plain.db")
                 #expect(try ledger.check(await site.restore()) == 3)
             }
+        }
+    }
+
+    @Test func leaderNoticesThatTheStorageWasEmptied() async throws {
+        try await BackupSite.with { site in
+            try await site.withCluster(nodes: 1) { cluster, client in
+                try await client.execute(Self.ballast)
+                try await cluster.waitForBackup()
+                for name in try await site.objects() { try await site.base.delete(name) }
+                var step = 0
+                try await BackupSite.wait {
+                    step += 1
+                    try await client.write(step...step)
+                    try await cluster.waitForBackup()
+                    return (try? await site.restore()) != nil
+                }
+                var ledger = try Ledger(path: site.path + "/plain.db")
+                #expect(try ledger.check(site.path + "/out.db") == step)
+            }
+        }
+    }
+
+    @Test func directoryThatHasVanishedIsNotCreatedAgain() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            let storage = DqliteBackupDirectory(path + "/backup")
+            try await storage.put("a/b/1", bytes: [1])
+            try FileManager.default.removeItem(atPath: path + "/backup")
+            await #expect(throws: DqliteNodeError.self) { try await storage.put("a/b/2", bytes: [2]) }
+            try FileManager.default.createDirectory(atPath: path + "/backup", withIntermediateDirectories: false)
+            try await storage.put("a/b/2", bytes: [2])
+            #expect(try await storage.list(prefix: "a") == ["a/b/2"])
         }
     }
 

@@ -86,10 +86,8 @@ struct StoredBackupTests {
                 try await backup.restoreAll(at: backup.moments[0], to: path + "/all")
             }
             #expect(error?.message.contains("had not stored a whole copy") == true)
-            #expect(
-                try FileManager.default.contentsOfDirectory(atPath: path + "/all") == [
-                    BackupFolder.fileName(of: "Café")
-                ])
+            try FileManager.default.moveItem(atPath: path + "/all/incomplete.txt", toPath: path + "/all/databases.txt")
+            #expect(try BackupFolder.databases(in: path + "/all").map(\.name) == ["Café"])
         }
     }
 
@@ -142,8 +140,11 @@ struct StoredBackupTests {
 
     @Test func historyFollowsTheNewestLeader() {
         // The leader of term 2 has stored two rounds that its successor has not seen. Round 5 is missing.
-        let rounds = ["2-1-0-10", "2-2-2-20", "2-3-2-35", "2-4-2-45", "3-3-2-30", "3-4-3-25", "3-6-3-60", "3-7-3-70.1"]
-        let others = ["history-c/oldest/2", "history-c/rounds/.DS_Store", "history-cc/rounds/9-9-9-90"]
+        let rounds =
+            ["2-1-0-10", "2-2-2-20", "2-3-2-35", "2-4-2-45", "3-3-2-30", "3-4-3-25", "3-6-3-60"].map { $0 + "-0" } + [
+                "3-7-3-70.1"
+            ]
+        let others = ["history-c/oldest/2", "history-c/rounds/.DS_Store", "history-cc/rounds/9-9-9-90-0"]
         let history = History(cluster: "c", names: rounds.map { "history-c/rounds/" + $0 } + others)
         #expect(history.moments.map(\.time.milliseconds) == [20, 30, 25, 60])
         // The round with the earlier time can have changes from after the wanted time.

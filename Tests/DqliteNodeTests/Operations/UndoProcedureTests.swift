@@ -30,6 +30,7 @@ struct UndoProcedureTests {
                 }
                 try cluster.start(1, 2, 3)
                 try await cluster.fill()
+                try await cluster.sql("CREATE UNIQUE INDEX by_url ON bookmark (url)")
                 try await cluster.run("dqlite sql --members 10.0.0.1:9001 tenant-42 'CREATE TABLE t AS SELECT 42 AS a'")
                 try await waitForDatabases(["bookmarks", "tenant-42"])
                 let before = DqliteBackupTime.now
@@ -44,7 +45,8 @@ struct UndoProcedureTests {
                 for command in [
                     "dqlite restore --from s3://bucket/prefix --time 2026-03-01T02:15:00Z bookmarks out.db",
                     """
-                    sqlite3 out.db ".dump --data-only bookmark" | (echo "BEGIN;"; cat; echo "COMMIT;") | \
+                    sqlite3 out.db ".mode insert bookmark" "SELECT * FROM bookmark" | (echo "BEGIN;"; cat; \
+                    echo "COMMIT;") | \
                     dqlite sql --members 10.0.0.1:9001 bookmarks
                     """,
                     "dqlite restore --from s3://bucket/prefix --time 2026-03-01T02:15:00Z tenant-42 tenant.db",
@@ -53,6 +55,17 @@ struct UndoProcedureTests {
                     try await cluster.run(printed(command))
                 }
                 try await cluster.checkData()
+                try await cluster.sql("DROP TABLE bookmark")
+                try await cluster.run(
+                    """
+                    sqlite3 out.db "SELECT sql || ';' FROM sqlite_schema WHERE name = 'bookmark'" \
+                    ".mode insert bookmark" "SELECT * FROM bookmark" ".mode list" \
+                    "SELECT sql || ';' FROM sqlite_schema WHERE tbl_name = 'bookmark' AND \
+                    type != 'table' AND sql NOT NULL" | \
+                    (echo "BEGIN;"; cat; echo "COMMIT;") | dqlite sql --members 10.0.0.1:9001 bookmarks
+                    """)
+                try await cluster.checkData()
+                #expect(try await cluster.sql(".indexes").contains("by_url"))
                 #expect(try await cluster.sql("SELECT a FROM later").hasSuffix("kept\n"))
                 let tenant = "dqlite sql --members 10.0.0.1:9001 tenant-42 'SELECT a FROM t'"
                 #expect(try await cluster.run(tenant).hasSuffix("42\n"))

@@ -11,19 +11,30 @@ extension BackupWriter {
 
     /// Works after each new round, so an idle cluster sends no request.
     func maintain() async throws {
-        var (seen, lastDeletion): (History.Round?, ContinuousClock.Instant?) = (nil, nil)
+        var (seen, nextListing): (History.Round?, ContinuousClock.Instant) = (nil, .now)
+        var sample: (round: History.Round, time: ContinuousClock.Instant)?
         while true {
             try await self.newest.wait(until: { [seen] in $0?.round != seen })
             seen = self.newest.current?.round
             // A base that keeps failing must not keep the storage from shrinking, so do not repeat it here.
             let hasAllBases = try await self.storeBases()
-            let pause = min(self.settings.retention / 4, .seconds(3600))
-            if seen?.term == self.term.rawValue, lastDeletion.map({ .now - $0 >= pause }) ?? true {
-                lastDeletion = .now
+            if let round = seen, round.term == self.term.rawValue {
                 do {
-                    if try await !self.deleteOldObjects() { lastDeletion = nil }
-                    self.member.note(nil, in: .deletion)
+                    // One small request shows whether somebody has emptied the storage.
+                    if let old = sample, .now - old.time >= self.settings.interval * 6 {
+                        let name = self.names.name(of: old.round)
+                        if try await !self.storage.list(prefix: name).contains(name) { nextListing = .now }
+                        sample = nil
+                    }
+                    sample = sample ?? (round, .now)
+                    if nextListing <= .now {
+                        let isDone = try await self.deleteOldObjects()
+                        if isDone { nextListing = .now + min(self.settings.retention / 4, .seconds(3600)) }
+                        self.member.note(nil, in: .deletion)
+                    }
                 } catch {
+                    // An error must not stay in the report for an hour after its cause has gone.
+                    nextListing = .now + self.settings.interval * 30
                     try self.note(error, in: .deletion)
                 }
             }
@@ -83,7 +94,7 @@ extension BackupWriter {
     ///
     /// - Returns: `nil` if the database was deleted.
     private func storeBase(of key: DatabaseKey, as id: History.ID) async throws -> BackupLink? {
-        let (name, size) = (self.names.name(ofBase: id), self.settings.sizes.part)
+        let size = self.settings.sizes.part
         var content = BackupObject(
             clusterNumber: self.cluster.number, link: BackupLink(id), pagesPerPart: UInt32(size),
             databases: [BackupEntry(name: key.name)])
@@ -96,6 +107,7 @@ extension BackupWriter {
             // Pages beyond the first size are changes too.
             if first == 1 { (content.link.index, end) = (part.index.rawValue, part.pageCount) }
             content.databases[0].storedPages += UInt32(part.records.count / StoredObject.recordSize)
+            let name = self.names.name(ofBase: id, parts: content.partChecksums.count)
             guard part.records.count == size * StoredObject.recordSize else {
                 try await self.putAndCompare(name, StoredObject(content, rest: part.records).bytes)
                 return content.link
@@ -131,7 +143,7 @@ extension BackupWriter {
 
     // MARK: Deletion
 
-    /// Returns `false` if more objects are left to delete.
+    /// Also looks for missing objects. Returns `false` if more objects are left to delete.
     private func deleteOldObjects() async throws -> Bool {
         guard let newest = self.newest.current else { return true }
         let history = try await self.history()

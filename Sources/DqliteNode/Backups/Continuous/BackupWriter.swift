@@ -220,7 +220,8 @@ final class BackupWriter: Sendable {
         {
             // The time follows all snapshots, so a moment has no later change.
             let round = History.Round(
-                term: builder.id.term, number: builder.id.number, previousTerm: last?.term ?? 0, time: .now)
+                term: builder.id.term, number: builder.id.number, previousTerm: last?.term ?? 0, time: .now,
+                parts: builder.pages.checksums.count)
             let content = BackupObject(
                 clusterNumber: self.cluster.number, link: BackupLink(round.id, index: outcome.index.rawValue),
                 pagesPerPart: UInt32(builder.sizes.part), partChecksums: builder.pages.checksums,

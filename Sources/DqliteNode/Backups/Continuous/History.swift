@@ -9,6 +9,7 @@ struct History: Sendable {
         /// The term of the round before it, or zero.
         var previousTerm: UInt64
         var time: DqliteBackupTime
+        var parts = 0
 
         var id: ID { ID(term: self.term, number: self.number) }
 
@@ -29,7 +30,10 @@ struct History: Sendable {
     /// The rounds from which the newest one descends, and that round, in order. A leader that was replaced can have
     /// stored others, which its successor has not seen.
     private(set) var rounds: [Round] = []
-    private(set) var bases: Set<ID> = []
+    /// The number of parts of each base.
+    private(set) var bases: [ID: Int] = [:]
+    /// The numbers of the rounds, and the bases, of which a part is missing.
+    private var lackParts: (rounds: [UInt64], bases: Set<ID>) = ([], [])
     /// Rounds with lower numbers are kept only for their pages. They are no longer moments that can be restored.
     private(set) var oldest: UInt64 = 0
     /// All objects, including parts and what failures have left behind.
@@ -45,16 +49,19 @@ struct History: Sendable {
             let stem = path[2].prefix { $0 != UInt8(ascii: ".") }
             let fields = stem.split(separator: UInt8(ascii: "-")).map { Int64(Substring($0)).map(UInt64.init) }
             let (numbers, isWhole) = (fields.compactMap { $0 }, stem.count == path[2].count)
+            // The name of a part lacks the last field.
             switch (Substring(path[1]), numbers.count == fields.count ? numbers.count : 0) {
-            case ("rounds", 4):
+            case ("rounds", 4...5):
                 let time = DqliteBackupTime(milliseconds: Int64(numbers[3]))
-                let round = Round(term: numbers[0], number: numbers[1], previousTerm: numbers[2], time: time)
+                var round = Round(term: numbers[0], number: numbers[1], previousTerm: numbers[2], time: time)
                 self.objects.rounds.append((name, round.id))
-                if isWhole { all.append(round) }
-            case ("bases", 2):
+                guard isWhole, numbers.count == 5 else { continue }
+                round.parts = Int(numbers[4])
+                all.append(round)
+            case ("bases", 2...3):
                 let id = ID(term: numbers[0], number: numbers[1])
                 self.objects.bases.append((name, id))
-                if isWhole { self.bases.insert(id) }
+                if isWhole, numbers.count == 3 { self.bases[id] = Int(numbers[2]) }
             case ("oldest", 1):
                 self.objects.marks.append((name, numbers[0]))
                 if isWhole { self.oldest = max(self.oldest, numbers[0]) }
@@ -67,6 +74,13 @@ struct History: Sendable {
             if isEarlier ?? true { self.rounds.append(round) }
         }
         self.rounds.reverse()
+        let listed = Set(names)
+        func lacksPart(_ name: String, _ count: Int) -> Bool {
+            (0..<count).contains { !listed.contains(Self.name(ofPart: $0, of: name)) }
+        }
+        let rounds = self.rounds.filter { $0.parts > 0 && lacksPart(self.name(of: $0), $0.parts) }
+        let bases = self.bases.filter { lacksPart(self.name(ofBase: $0.key, parts: $0.value), $0.value) }
+        self.lackParts = (rounds.map(\.number), Set(bases.keys))
     }
 
     var folder: String { Self.prefix + self.cluster + "/" }
@@ -93,24 +107,32 @@ struct History: Sendable {
 
     func round(_ id: ID) -> Round? { self.round(numbered: id.number).flatMap { $0.id == id ? $0 : nil } }
 
-    /// Returns `false` if the base of a database in the newest round is missing, or a round that may have its pages.
+    /// Returns `false` if the base of a database is missing, or a round that may have its pages, or a part of them.
     func hasObjects(of entry: BackupEntry) -> Bool {
-        guard entry.fullCopy.id.map(self.bases.contains) ?? true else { return false }
+        if let base = entry.fullCopy.id, self.bases[base] == nil || self.lackParts.bases.contains(base) { return false }
         guard let last = entry.changes.id?.number, entry.changesSince <= last else { return true }
         return self.position(of: last + 1) - self.position(of: entry.changesSince) == last + 1 - entry.changesSince
+            && !self.lackParts.rounds.contains(where: (entry.changesSince...last).contains)
     }
 
     func name(of round: Round) -> String {
-        self.name(
-            in: "rounds", [round.term, round.number, round.previousTerm, UInt64(max(0, round.time.milliseconds))])
+        let time = UInt64(max(0, round.time.milliseconds))
+        return self.name(in: "rounds", [round.term, round.number, round.previousTerm, time]) + "-\(round.parts)"
     }
 
-    func name(ofBase id: ID) -> String { self.name(in: "bases", [id.term, id.number]) }
+    func name(ofBase id: ID, parts: Int) -> String { self.name(in: "bases", [id.term, id.number]) + "-\(parts)" }
+
+    /// Returns a name for messages about an object that is not listed.
+    func name(ofMissing id: ID, in kind: String) -> String { self.name(in: kind, [id.term, id.number]) + "-…" }
 
     func name(ofMark number: UInt64) -> String { self.name(in: "oldest", [number]) }
 
+    /// Returns the name of a part, which does not depend on the number of parts in the name of its object.
+    ///
     /// - Parameter part: The position of the part, from 0.
-    static func name(ofPart part: Int, of object: String) -> String { "\(object).\(part + 1)" }
+    static func name(ofPart part: Int, of object: String) -> String {
+        "\(object[..<(object.lastIndex(of: "-") ?? object.endIndex)]).\(part + 1)"
+    }
 
     private func name(in kind: String, _ numbers: [UInt64]) -> String {
         "\(self.folder)\(kind)/\(numbers.map { padded($0, to: 10) }.joined(separator: "-"))"

@@ -64,12 +64,13 @@ struct Assembly {
                 follow(target.entry.changes, for: target)
             } else {
                 target.failure = Failure(
-                    reason: "the leader had not stored a whole copy of it yet", since: target.entry.incompleteSince)
+                    reason: "the leader had not stored a whole copy of it yet, which a later moment may have",
+                    since: target.entry.incompleteSince)
             }
         }
         while let id = wanted.keys.max(), let targets = wanted.removeValue(forKey: id) {
             guard let round = self.history.round(id) else {
-                let name = "\(self.history.folder)rounds/\(padded(id.term, to: 10))-\(padded(id.number, to: 10))-…"
+                let name = self.history.name(ofMissing: id, in: "rounds")
                 for target in targets { target.failure = Failure(reason: "\(name) is missing", since: id.number) }
                 continue
             }
@@ -81,7 +82,12 @@ struct Assembly {
         for target in self.targets where target.failure == nil {
             let since = target.entry.fullCopySince
             if let id = target.entry.fullCopy.id {
-                _ = try await self.add(self.history.name(ofBase: id), id, to: [target], since: since)
+                guard let parts = self.history.bases[id] else {
+                    let name = self.history.name(ofMissing: id, in: "bases")
+                    target.failure = Failure(reason: "\(name) is missing", since: since)
+                    continue
+                }
+                _ = try await self.add(self.history.name(ofBase: id, parts: parts), id, to: [target], since: since)
             }
             guard target.failure == nil, !target.isIntact else { continue }
             target.failure = Failure(reason: "its pages do not match its digest", since: since)

@@ -21,6 +21,8 @@ public struct DqliteBackupReader: Sendable {
         /// Whether the backup has the database as it was at that moment. It does not while the leader stores a whole
         /// copy, or if the leader's file was damaged.
         public var isCurrent: Bool
+        /// Whether an object that may have pages of the database is missing from the storage.
+        public var lacksObjects: Bool
     }
 
     /// The number of files that are open at once.
@@ -61,7 +63,10 @@ public struct DqliteBackupReader: Sendable {
             String(name.prefix { $0 != "/" }.dropFirst(History.prefix.count))
         }
         let histories = names.map { History(cluster: $0.key, names: $0.value) }.filter { !$0.moments.isEmpty }
-        guard !histories.isEmpty else { throw DqliteNodeError(.backup, "\(settings.place) has no continuous backup") }
+        guard !histories.isEmpty else {
+            throw DqliteNodeError(
+                .backup, "\(settings.place) has no continuous backup; name the location that contains history-ID")
+        }
         return histories.sorted { $0.cluster < $1.cluster }.map { Self(storage, $0) }
     }
 
@@ -84,7 +89,7 @@ public struct DqliteBackupReader: Sendable {
         moment: DqliteBackupTime, databases: [Database]
     ) {
         let (round, content) = try await self.round(at: time, for: nil)
-        return (round.time, content.databases.map { Database($0, in: content) })
+        return (round.time, content.databases.map { Database($0, in: content, self.history) })
     }
 
     /// Restores a database as it was at the last moment that is not after a time, or at the newest one.
@@ -107,11 +112,11 @@ public struct DqliteBackupReader: Sendable {
         if let failure = try await self.restore([entry], path: { _ in path }).first {
             throw try await self.error(failure.1, at: round, for: database)
         }
-        return (round.time, Database(entry, in: content))
+        return (round.time, Database(entry, in: content, self.history))
     }
 
     /// Restores all databases of a moment into a folder, with the files and the list of a scheduled backup. The folder
-    /// must be empty or missing. If some databases fail, the others are restored, and the list is not written.
+    /// must be empty or missing. If some databases fail, the others are restored, and listed in `incomplete.txt`.
     ///
     /// - Returns: The moment, and the databases in it.
     @discardableResult
@@ -132,12 +137,16 @@ public struct DqliteBackupReader: Sendable {
         }
         if let (entry, failure) = failures.min(by: { $0.1.since < $1.1.since }) {
             var error = try await self.error(failure, at: round, for: entry.name)
+            let failed = Set(failures.map { DatabaseKey($0.0.name) })
+            let names = content.databases.map(\.name).filter { !failed.contains(DatabaseKey($0)) }
+            try await DqliteNode.blocking { try BackupFolder.writeList(of: names, in: folder, as: "incomplete.txt") }
             error.message +=
-                "; restored \(content.databases.count - failures.count) of \(content.databases.count) databases"
+                "; restored \(names.count) of \(content.databases.count) databases, which you can import after "
+                + "renaming incomplete.txt to databases.txt"
             throw error
         }
         try await DqliteNode.blocking { try BackupFolder.writeList(of: content.databases.map(\.name), in: folder) }
-        return (round.time, content.databases.map { Database($0, in: content) })
+        return (round.time, content.databases.map { Database($0, in: content, self.history) })
     }
 
     /// Returns the databases that have failed.
@@ -215,10 +224,11 @@ public struct DqliteBackupReader: Sendable {
 }
 
 extension DqliteBackupReader.Database {
-    fileprivate init(_ entry: BackupEntry, in round: BackupObject) {
+    fileprivate init(_ entry: BackupEntry, in round: BackupObject, _ history: History) {
         self.init(
             name: entry.name, size: Int(entry.pageCount) * StoredObject.pageSize,
-            isCurrent: entry.incompleteSince == 0 && entry.index >= round.link.index)
+            isCurrent: entry.incompleteSince == 0 && entry.index >= round.link.index,
+            lacksObjects: !history.hasObjects(of: entry))
     }
 }
 

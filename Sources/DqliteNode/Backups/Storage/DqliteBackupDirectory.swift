@@ -22,6 +22,8 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
 
     private let path: String
     private let calls = Atomic(0)
+    /// Whether the directory has existed. If it vanishes, its file system may be unmounted, so it is not created again.
+    private let hasExisted = Atomic(false)
 
     /// Creates a storage. Its first object creates the directory, but not the parents of the directory.
     public init(_ path: String) { self.path = path }
@@ -29,7 +31,8 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
     public func put(_ name: String, bytes: [UInt8]) async throws {
         try await self.perform { [path] in
             var folder = path
-            try Self.makeDirectory(folder)
+            if try !self.exists() { try Self.makeDirectory(folder) }
+            self.hasExisted.store(true, ordering: .relaxed)
             for component in name.split(separator: "/").dropLast() {
                 folder += "/" + component
                 try Self.makeDirectory(folder)
@@ -60,7 +63,7 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
 
     public func list(prefix: String) async throws -> [String] {
         try await self.perform { [path] in
-            guard try SnapshotFiles.exists(path) else {
+            guard try self.exists() else {
                 // Without its parent, the directory may be on a file system that is not mounted.
                 _ = try SnapshotFiles.textNames(in: Self.parent(of: path))
                 return []
@@ -75,6 +78,17 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
                 throw DqliteNodeError(.backup, "cannot remove \(file): \(lastSystemError())")
             }
         }
+    }
+
+    /// Throws an error if the directory has vanished.
+    private func exists() throws -> Bool {
+        if try SnapshotFiles.exists(self.path) {
+            self.hasExisted.store(true, ordering: .relaxed)
+            return true
+        }
+        guard self.hasExisted.load(ordering: .relaxed) else { return false }
+        throw DqliteNodeError(
+            .backup, "the directory \(self.path) no longer exists; mount its file system, or create it to begin again")
     }
 
     /// - Parameter folder: Empty, or a relative path with a slash at its end.
