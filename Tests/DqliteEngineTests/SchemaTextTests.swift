@@ -17,6 +17,7 @@ import Testing
         ),
         ("CREATE TRIGGER r AFTER INSERT ON t BEGIN INSERT INTO g (a) SELECT Ä(1); END", "function Ä"),
         ("CREATE VIRTUAL TABLE v USING Vec0 (a float(3))", "module vec0"),
+        ("CREATE VIRTUAL TABLE v USING fts4 (a, Compress=f, uncompress='G')", "function f, function g, module fts4"),
     ])
     func findsDefinitions(_ sql: String, _ expected: String) {
         let found = SchemaText(sql).definitions.sorted().map { "\($0.kind.rawValue) \($0.name)" }

@@ -53,6 +53,8 @@ final class LoadedExtension: @unchecked Sendable {
         var message: UnsafeMutablePointer<CChar>?
         defer { sqlite3_free(message) }
         let result = dqlite_sqlite3_load_extension(handle, self.path, &message)
+        // No list shows the collations that an extension would add on demand, so they could not have versions.
+        sqlite3_collation_needed(handle, nil, nil)
         guard result != SQLITE_OK else { return }
         let reason = message.map { String(cString: $0) } ?? ResultCode(result).text
         throw EngineError(code: UInt64(result), message: "cannot load the extension \(self.path): \(reason)")

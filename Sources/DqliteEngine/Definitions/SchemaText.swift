@@ -35,7 +35,15 @@ struct SchemaText {
     var definitions: Set<DefinitionKey> {
         if self[1] == .word("virtual") {
             let module = self.tokens.firstIndex(of: .word("using")).flatMap { self[$0 + 1].name }
-            return module.map { [DefinitionKey(.module, $0)] } ?? []
+            var keys: Set<DefinitionKey> = module.map { [DefinitionKey(.module, $0)] } ?? []
+            // FTS4 passes its content through the functions of these options.
+            for (index, token) in self.tokens.enumerated() where self[index + 1] == .symbol("=") {
+                guard token == .word("compress") || token == .word("uncompress"), let name = self[index + 2].name else {
+                    continue
+                }
+                keys.insert(DefinitionKey(.function, name))
+            }
+            return keys
         }
         // The expressions of a table are in parentheses inside the list of its columns.
         let leastDepth = self[0] == .word("create") && self[1] == .word("table") ? 2 : 0

@@ -20,6 +20,9 @@
                     sqlite3_result_int(context, \(factor) * sqlite3_value_int(values[0]));
                 }
                 int same(void *data, int a, const void *left, int b, const void *right) { return 0; }
+                void needed(void *data, sqlite3 *db, int encoding, const char *name) {
+                    sqlite3_create_collation(db, name, SQLITE_UTF8, 0, same);
+                }
                 int sqlite3_extension_init(sqlite3 *db, char **error, const sqlite3_api_routines *api) {
                     SQLITE_EXTENSION_INIT2(api);
                     sqlite3_create_function(db, "peek", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, 0, scale, 0, 0);
@@ -73,6 +76,19 @@
                     try await self.tool("import", "--data-dir", data, "a", file).errors.contains("the function scale."))
                 let result = try await self.tool("import", "--data-dir", data, "--extension", first, "b", file)
                 #expect(result.status == 0 && result.errors == "")
+            }
+        }
+
+        @Test func extensionCannotAddCollationsOnDemand() async throws {
+            try await withTemporaryDirectoryAsync { folder in
+                let path = try Self.library(in: folder, factor: 2, more: "sqlite3_collation_needed(db, 0, needed);")
+                try await DqliteTestCluster.with(nodes: 1, configure: { $0.extensions = [.init(path: path)] }) {
+                    cluster in
+                    try await cluster.withClient { client throws in
+                        let failure = try await client.failure(of: "CREATE TABLE t (a COLLATE lazy UNIQUE)")
+                        #expect(failure.hasPrefix("no such collation sequence: lazy"))
+                    }
+                }
             }
         }
 
