@@ -7,7 +7,7 @@ import Testing
 
 @testable import DqliteNode
 
-/// Restores the backup in `Releases/Fixtures/backup-1`, which every later version must read.
+/// Restores the backup in `Tests/BackupFixtures/format-1`, which every later version must read.
 @Suite(.timeLimit(.minutes(5)))
 struct StoredBackupTests {
     /// The fixture, in which one object is replaced or missing.
@@ -32,7 +32,7 @@ struct StoredBackupTests {
         }
     }
 
-    private static let folder = URL(filePath: #filePath + "/../../Releases/Fixtures/backup-1").standardized.path
+    private static let folder = URL(filePath: #filePath + "/../../../BackupFixtures/format-1").standardized.path
     /// The last transaction of the ledger at each moment, or 0 while it lacks its base.
     private static let steps = [0, 2, 3, 4, 5]
 
