@@ -60,10 +60,6 @@ int rp_copy_begin(rp_database *database, rp_copy **out) {
     return SQLITE_OK;
 }
 
-uint32_t rp_copy_page_count(const rp_copy *copy) {
-    return copy->state.pages;
-}
-
 rp_copy_state rp_copy_get_state(const rp_copy *copy) {
     return copy->state;
 }

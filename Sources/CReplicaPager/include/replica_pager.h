@@ -247,8 +247,7 @@ typedef struct rp_copy_state {
 
 /// Begins a copy. Returns SQLITE_NOMEM or RP_DAMAGED.
 int rp_copy_begin(rp_database *database, rp_copy **out);
-/// Returns the number of pages.
-uint32_t rp_copy_page_count(const rp_copy *copy);
+/// Returns the state of the database when the copy began.
 rp_copy_state rp_copy_get_state(const rp_copy *copy);
 /// Reads `count` pages, starting with page `first`. The first page is 1.
 int rp_copy_read(const rp_copy *copy, uint32_t first, uint32_t count, void *bytes);

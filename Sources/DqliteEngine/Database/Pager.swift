@@ -152,7 +152,7 @@ final class Batch: @unchecked Sendable {
     let handle: OpaquePointer
     /// The encoded receipts of the exactly-once writes among the transactions, and their number.
     let receipts: (bytes: [UInt8], count: Int)
-    /// The change of the schema by the transactions, or `nil` if there is none that concerns definitions.
+    /// How the transactions have changed the schema, or `nil` if that does not affect definitions.
     let schemaChange: DefinitionLedger.Change?
 
     init(

@@ -41,7 +41,7 @@ extension DqliteNode {
 
     private var timeUntilBackup: Duration { self.backupTimer.withLock { $0?.remaining(now: .now) } ?? .zero }
 
-    private static func message(of error: any Error) -> String {
+    static func message(of error: any Error) -> String {
         ((error as? EngineError)?.message ?? "\(error)").printable
     }
 

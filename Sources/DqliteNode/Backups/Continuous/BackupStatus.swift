@@ -83,16 +83,10 @@ extension Member {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 if let engine = self.engines.engine, self.backup.current.conflict == nil {
                     let writer = BackupWriter(self, engine, storage, cluster: cluster, term: state.view.term)
-                    group.addTask {
-                        await writer.run()
-                        try await self.state.wait(until: { !writer.leads(in: $0) })
-                    }
-                }
-                group.addTask {
-                    try await self.state.wait(until: { $0.view.term != state.view.term || $0.part != .leader })
+                    group.addTask { await writer.run() }
                 }
                 defer { group.cancelAll() }
-                try await group.next()
+                try await self.state.wait(until: { $0.view.term != state.view.term || $0.part != .leader })
             }
         }
     }

@@ -43,7 +43,7 @@ final class BackupWriter: Sendable {
 
     var settings: DqliteNodeConfiguration.ContinuousBackup { self.member.configuration.continuousBackup }
 
-    func leads(in state: MemberState) -> Bool { state.view.term == self.term && state.part == .leader }
+    private func leads(in state: MemberState) -> Bool { state.view.term == self.term && state.part == .leader }
 
     /// Runs until the task is canceled, or until it finds that it must not write to the storage.
     func run() async {
@@ -88,7 +88,7 @@ final class BackupWriter: Sendable {
         if error is Conflict { throw error }
         // The task is about to be canceled.
         guard self.leads(in: self.member.state.current) else { return }
-        self.member.note((error as? EngineError)?.message ?? "\(error)", in: activity)
+        self.member.note(DqliteNode.message(of: error), in: activity)
     }
 
     /// Throws an error unless this member's copy may be trusted, and it has been the leader up to now.
