@@ -60,7 +60,11 @@ public final class LogDirectory: LogFileSystem {
     }
 
     deinit {
-        if self.lock >= 0 { close(self.lock) }
+        if self.lock >= 0 {
+            // A child process that is just starting shares the descriptor, so closing it would not release the lock.
+            _ = flock(self.lock, LOCK_UN)
+            close(self.lock)
+        }
         if self.directory >= 0 { close(self.directory) }
     }
 
