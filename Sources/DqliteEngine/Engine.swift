@@ -111,8 +111,9 @@ public final class Engine: Sendable {
             // A connection gets half of the turns, which is enough for all CPUs.
             longQueries: 2 * max(1, sysconf(CInt(_SC_NPROCESSORS_ONLN))),
             maximumWaiting: configuration.maximumWaitingRequests, idleLimit: configuration.threadIdleLimit,
-            maximumShortRead: configuration.maximumShortRead, maximumTime: configuration.maximumThreadTime,
-            isStepped: configuration.time != nil)
+            maximumShortRead: configuration.maximumShortRead,
+            maximumTurn: configuration.definitions.isEmpty ? nil : configuration.maximumShortRead + .milliseconds(20),
+            maximumTime: configuration.maximumThreadTime, isStepped: configuration.time != nil)
         // Each database can have a thread for its lane, so a long write delays only its own database.
         self.lanePool = WorkerPool(
             maximumThreads: max(configuration.maximumThreads, configuration.maximumDatabases), maximumWaiting: .max,

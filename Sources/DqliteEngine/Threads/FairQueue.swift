@@ -62,6 +62,9 @@ struct FairQueue<Element> {
     /// The number of waiting and running jobs.
     var total: Int { self.count + self.running.count }
 
+    /// Returns the jobs that have run for at least this long.
+    func running(for time: Duration, now: Instant) -> [Running] { self.running.filter { now - $0.start >= time } }
+
     /// Whether a connection has waiting or running jobs.
     func contains(jobsOf connection: ObjectIdentifier) -> Bool {
         self.lines[connection] != nil || self.used[connection] != nil

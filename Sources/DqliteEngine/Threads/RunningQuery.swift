@@ -13,6 +13,8 @@ final class RunningQuery: @unchecked Sendable {
         case thread(FairQueue<any Job>.Running)
         /// The query is long, and it is its turn.
         case turn(FairQueue<RunningQuery>.Running)
+        /// The query is long, and has lost its turn during a call that it cannot interrupt.
+        case overdue
         /// The query is long, and waits for its turn or has to end.
         case none
     }

@@ -53,15 +53,18 @@ final class StopFlag: Sendable {
     func takeTurns(isLong: Bool = false) { self.query?.takeTurns(isLong: isLong, self) }
 
     /// Suspends the thread of the operation until ``wake()`` is called, or until the operation has to stop.
-    func wait() {
-        self.state.wait { state -> Void? in
+    ///
+    /// - Parameter limit: The time after which it continues anyway.
+    func wait(atMost limit: Duration? = nil) {
+        func isOver(_ state: inout State) -> Void? {
             guard state.isAwake || state.reason != nil else { return nil }
             state.isAwake = false
             return ()
         }
+        if let limit { _ = self.state.wait(atMost: limit, isOver) } else { self.state.wait(isOver) }
     }
 
-    /// Ends a call of ``wait()``, or the next one if none is running.
+    /// Ends a call of ``wait(atMost:)``, or the next one if none is running.
     func wake() {
         self.state.withLock { $0.isAwake = true }
         self.state.wake()

@@ -48,6 +48,10 @@ final class WorkerPool: @unchecked Sendable {
     private var queries: FairQueue<any Job>
     /// The long queries, which take turns. They keep their threads while they wait.
     private var longQueries: FairQueue<RunningQuery>
+    /// The time after which a waiting query ends the turn of another one, or `nil` if no turn can take long.
+    private let maximumTurn: Duration?
+    /// The long queries that still run although their turn was ended.
+    private var overdue: [RunningQuery] = []
     /// The number of turns that long queries had.
     private var turnCount = 0
     private var threadCount = 0
@@ -62,12 +66,16 @@ final class WorkerPool: @unchecked Sendable {
     ///   - maximumThreads: The maximum number of threads for queries and for jobs without an owner.
     ///   - preparationThreads: The number of additional threads for preparations.
     ///   - longQueries: The maximum number of long queries that run at the same time; see ``RunningQuery``.
+    ///   - maximumTurn: The time after which a long query no longer keeps others waiting, even if it is in a call of
+    ///     the application's code. With `nil`, they wait for it.
     ///   - maximumTime: The total time that the running jobs of a connection may use their threads while others wait;
     ///     see ``makeSpace(for:kind:)``.
     init(
         maximumThreads: Int, preparationThreads: Int = 0, longQueries: Int = 1, maximumWaiting: Int,
-        idleLimit: Duration, maximumShortRead: Duration = .zero, maximumTime: Duration = .zero, isStepped: Bool = false
+        idleLimit: Duration, maximumShortRead: Duration = .zero, maximumTurn: Duration? = nil,
+        maximumTime: Duration = .zero, isStepped: Bool = false
     ) {
+        self.maximumTurn = maximumTurn
         self.isStepped = isStepped
         self.maximumShortRead = maximumShortRead
         self.preparations = FairQueue(threads: preparationThreads, maximumTime: maximumTime / 20)
@@ -155,6 +163,7 @@ final class WorkerPool: @unchecked Sendable {
             case .turn(let turn):
                 if self.longQueries.count == 0 { return false }
                 self.longQueries.finished(turn)
+            case .overdue: self.overdue.removeAll { $0 === query }
             case .none: break
             }
             query.share = .none
@@ -166,9 +175,10 @@ final class WorkerPool: @unchecked Sendable {
         }
         guard isSuspended else { return }
         while true {
-            stopFlag.wait()
+            stopFlag.wait(atMost: self.maximumTurn)
             let isOver = self.condition.withLock {
-                if case .turn = query.share { return true }
+                self.endOverdueTurns()
+                guard case .none = query.share else { return true }
                 guard stopFlag.isSet else { return false }
                 self.longQueries.remove(for: query.owner) { $0 === query }
                 return true
@@ -180,7 +190,24 @@ final class WorkerPool: @unchecked Sendable {
     /// Whether a query may make its thread available to short queries, and take turns with the long ones. This needs
     /// another thread, so a connection with several long queries may do this only while there are few in total.
     private func mayBeLong(_ query: RunningQuery) -> Bool {
-        self.longQueries.total < 4 * self.maximumThreads || !self.longQueries.contains(jobsOf: query.owner.connection)
+        let connection = query.owner.connection
+        return self.longCount < 4 * self.maximumThreads
+            || !self.longQueries.contains(jobsOf: connection)
+                && !self.overdue.contains { $0.owner.connection == connection }
+    }
+
+    /// The number of long queries, each of which has a thread.
+    private var longCount: Int { self.longQueries.total + self.overdue.count }
+
+    /// Passes on the turns that have taken too long. Their queries continue until they can wait for another one.
+    private func endOverdueTurns() {
+        guard let maximumTurn, self.longQueries.count > 0 else { return }
+        for turn in self.longQueries.running(for: maximumTurn, now: .now) {
+            self.longQueries.finished(turn)
+            turn.element.share = .overdue
+            self.overdue.append(turn.element)
+        }
+        self.grantTurns()
     }
 
     /// Returns the next turn. Every other turn goes to the query that had the fewest, so that a query that takes 100 ms
@@ -244,7 +271,7 @@ final class WorkerPool: @unchecked Sendable {
 
     private func startWorkerIfAllowed() {
         self.lastShortage = .now
-        guard self.threadCount - self.longQueries.total < self.maximumThreads else { return }
+        guard self.threadCount - self.longCount < self.maximumThreads else { return }
         self.threadCount += 1
         if !self.startWorker() { self.threadCount -= 1 }
     }
@@ -309,6 +336,7 @@ final class WorkerPool: @unchecked Sendable {
         case .turn(let turn):
             self.longQueries.finished(turn)
             self.grantTurns()
+        case .overdue: self.overdue.removeAll { $0 === query }
         case .none: break
         }
         // The share refers to the query.

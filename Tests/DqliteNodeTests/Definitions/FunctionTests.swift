@@ -141,6 +141,31 @@ import Testing
         }
     }
 
+    /// One connection has half of the turns of long reads. Blocked calls must not keep them.
+    @Test func blockedFunctionsDelayNoLongRead() async throws {
+        let blocked = Atomic(0)
+        let count = min(ProcessInfo.processInfo.activeProcessorCount, 16) + 1
+        let gate = DispatchSemaphore(value: 0)
+        let function = DqliteFunction("blocked") { (number: Int) in
+            blocked.add(1, ordering: .relaxed)
+            gate.wait()
+            return number
+        }
+        let sum = "WITH c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 500000) SELECT sum(x) FROM c"
+        try await self.withClient([function]) { client in
+            try await withThrowingTaskGroup(of: [String].self) { group in
+                for _ in 0..<count { group.addTask { try await client.texts("SELECT blocked((\(sum)))") } }
+                do {
+                    defer { for _ in 0..<count { gate.signal() } }
+                    while blocked.load(ordering: .relaxed) < count { try await Task.sleep(for: .milliseconds(5)) }
+                    #expect(try await client.texts(sum) == ["125000250000"])
+                    #expect(try await client.database(named: "other").texts(sum) == ["125000250000"])
+                }
+                for try await result in group { #expect(result == ["125000250000"]) }
+            }
+        }
+    }
+
     @Test(arguments: [
         ([DqliteFunction("LOWER") { 1 }], "the function lower belongs to SQLite"),
         ([DqliteFunction("a") { 1 }, DqliteFunction("A") { 2 }], "the function a is defined twice"),
