@@ -1,5 +1,6 @@
 import ArgumentParser
 import DqliteClient
+import DqliteNode
 
 /// `dqlite upgrade`, which raises the version of a running cluster.
 struct UpgradeCommand: AsyncParsableCommand {
@@ -15,14 +16,20 @@ struct UpgradeCommand: AsyncParsableCommand {
 
     private struct OldLeader: Error, CustomStringConvertible {
         let address: String
+        let version: Int
 
-        var description: String { "the leader at \(self.address) supports only version 2; upgrade all nodes first" }
+        var description: String {
+            "the leader at \(self.address) supports only version \(self.version); upgrade all nodes first"
+        }
     }
 
     func run() async throws {
         let version = try await self.cluster.withConnection { connection in
-            if let version = try await connection.raiseClusterVersion() { return version }
-            throw OldLeader(address: try await connection.leader()?.address.description ?? "an unknown address")
+            // An older leader succeeds if the cluster has the newest version that it knows.
+            let version = try await connection.raiseClusterVersion() ?? 2
+            if version >= DqliteNode.formats.upperBound { return version }
+            let address = try await connection.leader()?.address.description
+            throw OldLeader(address: address ?? "an unknown address", version: version)
         }
         print("The cluster has version \(version).")
     }

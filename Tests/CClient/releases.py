@@ -6,14 +6,15 @@ Usage: releases.py OLD NEW
 import json
 import os
 import sqlite3
+import subprocess
 import sys
 import tempfile
 
 from cluster import Cluster
-from run import CALM, expect, run, test_with_sanitizers
+from run import CALM, TIME_LIMIT, expect, run, test_with_sanitizers
 
 
-def test_commands(command, node):
+def test_commands(command, node, answer_to_upgrade):
     print(f"{command} with nodes of {node}")
     with Cluster(node, *CALM) as cluster:
         members = f"--members={cluster.members}"
@@ -25,7 +26,8 @@ def test_commands(command, node):
         version = run(node, "--version")
         expect([member["version"] in version for member in status["members"]], [True] * 3)
         assert "1 database is intact and equal on 3 nodes" in run(command, "verify", members)
-        assert "version" in run(command, "upgrade", members)
+        upgrade = subprocess.run([command, "upgrade", members], capture_output=True, text=True, timeout=TIME_LIMIT)
+        assert answer_to_upgrade in upgrade.stdout + upgrade.stderr, upgrade
 
 
 def main():
@@ -36,8 +38,8 @@ def main():
         database = sqlite3.connect("shop.db")
         database.execute("CREATE TABLE t AS SELECT randomblob(1000000) AS a FROM (VALUES (1), (2), (3))")
         database.close()
-        test_commands(old, new)
-        test_commands(new, old)
+        test_commands(old, new, "The cluster has version")
+        test_commands(new, old, "supports only version 3; upgrade all nodes first")
         # These tests resolve writes, and await changes.
         test_with_sanitizers(old)
 
