@@ -134,28 +134,28 @@ struct ImportCommand: AsyncParsableCommand {
             return
         }
         for database in status.databases where names.contains(database.name) {
-            Self.warn(of: database.uncheckedDefinitions, in: database.name)
+            Self.warn(of: database.missingDefinitions, in: database.name)
         }
     }
 
     private func createNode(in directory: String, with name: String, from file: String) async throws {
         // The node gets its address when it starts. Until then, no node can be reached at port 0.
         var configuration = DqliteNodeConfiguration(address: .hostname("127.0.0.1", port: 0), dataDirectory: directory)
-        configuration.extensions = try self.extensions.list()
+        configuration.extensions = try self.extensions.node().extensions
         let node = DqliteNode(configuration: configuration, logger: Logger(label: "dqlite"))
         let line = ProgressLine("Opening the database")
         defer { line.end() }
         try await cancelingOnSignals {
-            let unknown = try await node.importDatabase(name, from: file, work: line.work)
+            let missing = try await node.importDatabase(name, from: file, work: line.work)
             line.end()
-            Self.warn(of: unknown, in: name)
+            Self.warn(of: missing, in: name)
         }
     }
 
     /// Names the definitions without which the database was imported.
-    private static func warn(of unknown: [String], in name: String) {
-        guard !unknown.isEmpty else { return }
-        let list = Terminal.safe(unknown.joined(separator: ", "))
+    private static func warn(of missing: [String], in name: String) {
+        guard !missing.isEmpty else { return }
+        let list = Terminal.safe(missing.joined(separator: ", "))
         StandardStreams.report(
             "warning: the database \(Terminal.safe(name)) was imported without \(list). Statements "
                 + "that need them fail until the nodes have them, and REINDEX has run; see docs/functions.md.")

@@ -86,13 +86,9 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func settings() throws -> DqliteNodeConfiguration.ContinuousBackup {
-        let names = (StorageSettings.settings + [.backupTo]).map(\.variable)
         let path = self.settingsFile ?? NodeCommand.environment[CommandSettings.variable] ?? ""
         let file = try path.isEmpty ? CommandSettings() : CommandSettings(file: path)
-        let variables = NodeCommand.environment.filter { names.contains($0.key) }
-            .merging(file.backupVariables) { $0.isEmpty ? $1 : $0 }
-        var settings = try NodeSettings.program.reading(flags: self.storage.values, variables: variables).node
-            .continuousBackup
+        var settings = try self.storage.node(file: file.backupVariables, with: [.backupTo]).continuousBackup
         settings.location = self.from ?? settings.location
         guard settings.location != nil else { throw ValidationError("Specify the location of the backup with --from.") }
         return settings

@@ -67,6 +67,15 @@ struct SettingFlags<Group: SettingGroup>: ParsableArguments, CustomReflectable {
         }
     }
 
+    /// Returns the configuration with the flags, and with the variables of the group and of `others`.
+    ///
+    /// - Parameter file: The variables of a settings file, which count where the environment has no value.
+    func node(file: [String: String] = [:], with others: [Setting] = []) throws -> DqliteNodeConfiguration {
+        let names = (Group.settings + others).map(\.variable)
+        let variables = NodeCommand.environment.filter { names.contains($0.key) }.merging(file) { $0.isEmpty ? $1 : $0 }
+        return try NodeSettings.program.reading(flags: self.values, variables: variables).node
+    }
+
     private struct Key: CodingKey {
         let stringValue: String
         var intValue: Int? { nil }
@@ -79,11 +88,7 @@ struct SettingFlags<Group: SettingGroup>: ParsableArguments, CustomReflectable {
 extension SettingFlags where Group == TLSSettings {
     /// Returns the certificates that the flags, the variables, or the file name, or `nil` if there are none.
     func configuration(file: CommandSettings) throws -> DqliteTLSConfiguration? {
-        let variables = NodeCommand.environment.filter { name, _ in Setting.tls.contains { $0.variable == name } }
-            .merging(file.tlsVariables) { $0.isEmpty ? $1 : $0 }
-        guard let tls = try NodeSettings.program.reading(flags: self.values, variables: variables).node.tls else {
-            return nil
-        }
+        guard let tls = try self.node(file: file.tlsVariables).tls else { return nil }
         // Report a wrong path at once, and not after a search for the leader.
         _ = try TLSCredentials.context(for: tls)
         return tls

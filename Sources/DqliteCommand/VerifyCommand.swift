@@ -23,6 +23,9 @@ struct VerifyCommand: AsyncParsableCommand {
         guard self.cluster.isAlternative(to: self.dataDir) else {
             throw ValidationError("give either --data-dir or --members")
         }
+        guard self.dataDir != nil || self.extensions.values.isEmpty else {
+            throw ValidationError("--extension needs --data-dir, because running members have their own extensions")
+        }
     }
 
     func run() async throws {

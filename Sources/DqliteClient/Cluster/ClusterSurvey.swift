@@ -74,10 +74,11 @@ struct ClusterSurvey: Sendable {
         status.version = self.answers.first { !$0.isOld && $0.report.clusterVersion > 0 }
             .map { Int(clamping: best.isOld ? $0.report.clusterVersion : best.report.clusterVersion) }
         let reporter = best.isOld ? self.answers.first { !$0.isOld } : best
+        let definitions = Set(reporter?.report.definitions.map(\.title) ?? [])
         status.databases = (reporter?.report.databases ?? []).map { report in
             var database = DqliteClusterStatus.Database(name: report.name, fileSize: report.fileSize)
             if report.size > 0 { (database.size, database.freeSize) = (report.size, report.freeSize) }
-            database.uncheckedDefinitions = report.definitions.filter { $0.version == 0 }.map(\.title)
+            database.missingDefinitions = report.definitions.map(\.title).filter { !definitions.contains($0) }
             return database
         }
         status.continuousBackup = self.continuousBackup(best.report)

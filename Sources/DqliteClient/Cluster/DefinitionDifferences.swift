@@ -20,17 +20,21 @@ struct DefinitionDifferences {
     func warnings(about member: NodeReport) -> [String] {
         let own = Dictionary(member.definitions.map { ($0.title, $0.version) }, uniquingKeysWith: max)
         var (warnings, named) = ([String](), Set<String>())
-        for (needed, names) in self.needs.sorted(by: { ($0.key.title, $0.key.version) < ($1.key.title, $1.key.version) }
-        )
-        where own[needed.title] != needed.version {
+        let needs = self.needs.sorted { ($0.key.title, $0.key.version) < ($1.key.title, $1.key.version) }
+        for (needed, names) in needs where own[needed.title] != needed.version {
             let users =
                 names.count == 1
                 ? "the database \(names[0].debugDescription) needs"
                 : "the database \(names[0].debugDescription) and \(names.count - 1) more need"
-            let state =
-                own[needed.title].map { "it has version \($0) of \(needed.title)" } ?? "it lacks \(needed.title)"
-            let version = needed.version == 0 ? "it, and a REINDEX with it" : "version \(needed.version)"
-            warnings.append("\(state), but \(users) \(version)")
+            let warning =
+                switch (own[needed.title], needed.version) {
+                case (nil, 0): "it lacks \(needed.title), which \(users); add it, and run REINDEX"
+                case (_, 0): "\(users) a REINDEX to use \(needed.title)"
+                case (nil, let version): "it lacks \(needed.title), but \(users) version \(version)"
+                case (let had?, let version):
+                    "it has version \(had) of \(needed.title), but \(users) version \(version)"
+                }
+            warnings.append(warning)
             named.insert(needed.title)
         }
         let others = self.newest.filter { own[$0.key] != $0.value && !named.contains($0.key) }.keys.sorted()

@@ -70,8 +70,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var size: UInt64?
         /// The bytes of ``size`` that are in free pages. New rows reuse them, and `VACUUM` releases them.
         public var freeSize: UInt64?
-        /// The definitions without which the database was imported, such as "the function fold".
-        package var uncheckedDefinitions: [String] = []
+        /// The definitions that the database needs and the leader lacks, such as "the function fold".
+        package var missingDefinitions: [String] = []
     }
 
     /// The state of the continuous backup. Only a leader knows more than its location.

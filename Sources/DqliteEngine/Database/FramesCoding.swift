@@ -126,6 +126,11 @@ extension Entry {
             && UInt64(self.data[1]) << 8 | UInt64(self.data[0]) == FramesView.partType
     }
 
+    /// The encoded ``DefinitionRecord`` that the entry gives its database, or `nil` if it keeps the record.
+    package var definitions: [UInt8]? {
+        self.kind == .command ? self.data.withUnsafeBytes { (try? FramesView($0))?.definitions } : nil
+    }
+
     /// Whether this version knows how to apply the entry.
     package var isApplicable: Bool {
         guard self.kind == .command else { return true }

@@ -176,6 +176,7 @@ final class ConnectionDefinitions {
         }
         // The connection is outdated from here on, so the next statement removes the definitions again after a failure.
         try self.setRemoved(removed.subtracting(adopted), on: connection)
+        try self.checkStoredColumns(using: adopted, on: connection)
         try connection.execute("REINDEX")
         for key in adopted { record.versions[key] = self.own.record.versions[key] }
         self.replaceRecord(with: record)
@@ -183,24 +184,34 @@ final class ConnectionDefinitions {
         try connection.execute("PRAGMA main.user_version = \(userVersion)")
     }
 
-    // MARK: Messages
+    private func checkStoredColumns(using keys: Set<DefinitionKey>, on connection: Connection) throws(EngineError) {
+        var checks: [StoredColumnCheck] = []
+        var problem: String?
+        do throws(ResultCode) {
+            try connection.forEachRow(of: StoredColumnCheck.tables) { row in
+                guard let name = sqlite3_column_text(row, 0), let sql = sqlite3_column_text(row, 1) else { return }
+                checks += StoredColumnCheck.all(ofTable: String(cString: name), sql: String(cString: sql), using: keys)
+            }
+            for check in checks where problem == nil {
+                try connection.forEachRow(of: check.query) { _ in problem = check.problem }
+            }
+        } catch {
+            throw EngineError(code: UInt64(error.value), message: connection.message)
+        }
+        guard let problem else { return }
+        throw EngineError(
+            code: FailureCode.error,
+            message: "\(problem), which REINDEX does not change; drop the column first, or deploy that version")
+    }
 
-    private static let errors: [(prefix: String, kind: DefinitionKey.Kind)] = [
-        ("no such function: ", .function), ("unknown function: ", .function),
-        ("no such collation sequence: ", .collation), ("no such module: ", .module),
-    ]
+    // MARK: Messages
 
     /// Returns why a definition is missing that one of SQLite's messages names, or `nil` if there is nothing to add.
     func explanation(of message: String) -> String? {
-        for (prefix, kind) in Self.errors {
-            guard let range = message.firstRange(of: prefix) else { continue }
-            let name = message[range.upperBound...]
-            return self.explanation(for: DefinitionKey(kind, String(name.hasSuffix("()") ? name.dropLast(2) : name)))
-        }
+        if let key = DefinitionKey(missingIn: message) { return self.explanation(for: key) }
         // SQLite says only this if the primary key of a table without rowids lacks its collation.
         guard message == "no query solution" else { return nil }
-        let keys = Set(self.record.versions.keys.filter { self.own.record.versions[$0] == nil }).union(
-            self.removed ?? [])
+        let keys = Set(self.record.keys(missingIn: self.own.record)).union(self.removed ?? [])
         return keys.filter { $0.kind == .collation }.min().flatMap { self.explanation(for: $0) }
     }
 

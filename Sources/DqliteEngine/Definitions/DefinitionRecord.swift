@@ -14,6 +14,21 @@ package struct DefinitionKey: Hashable, Comparable, Sendable, CustomStringConver
         self.name = String(decoding: name.utf8.map { (65...90).contains($0) ? $0 + 32 : $0 }, as: UTF8.self)
     }
 
+    /// Creates the key of the missing definition that one of SQLite's messages names, if it is such a message.
+    init?(missingIn message: String) {
+        let errors: [(prefix: String, kind: Kind)] = [
+            ("no such function: ", .function), ("unknown function: ", .function),
+            ("no such collation sequence: ", .collation), ("no such module: ", .module),
+        ]
+        for (prefix, kind) in errors {
+            guard let range = message.firstRange(of: prefix) else { continue }
+            let name = message[range.upperBound...]
+            self.init(kind, String(name.hasSuffix("()") ? name.dropLast(2) : name))
+            return
+        }
+        return nil
+    }
+
     package var description: String { "the \(self.kind.rawValue) \(self.name.replacingControls(with: " "))" }
 
     package static func < (left: Self, right: Self) -> Bool {
@@ -51,11 +66,13 @@ package struct DefinitionRecord: Hashable, Sendable {
         }
     }
 
-    /// The definitions whose version is not known, in order.
-    package var unknownKeys: [DefinitionKey] { self.versions.filter { $0.value == Self.unknown }.keys.sorted() }
+    /// Returns the definitions that the other record has in no version, in order.
+    package func keys(missingIn other: DefinitionRecord) -> [DefinitionKey] {
+        self.versions.keys.filter { other.versions[$0] == nil }.sorted()
+    }
 
     /// Returns the definitions that both records have, but in different versions.
-    func conflicts(with other: DefinitionRecord) -> Set<DefinitionKey> {
+    package func conflicts(with other: DefinitionRecord) -> Set<DefinitionKey> {
         Set(self.versions.filter { other.versions[$0.key] ?? $0.value != $0.value }.keys)
     }
 }

@@ -85,12 +85,16 @@ package struct Definitions: Sendable {
 
     /// Returns only those definitions with which the indexes of a database are known to be built.
     func matching(_ record: DefinitionRecord) -> Definitions {
-        var matching = self
-        matching.withhold(Array(self.record.versions.filter { record.versions[$0.key] != $0.value }.keys))
-        return matching
+        self.without(self.record.versions.filter { record.versions[$0.key] != $0.value }.keys)
     }
 
-    private mutating func withhold(_ keys: [DefinitionKey]) {
+    package func without(_ keys: some Collection<DefinitionKey>) -> Definitions {
+        var rest = self
+        rest.withhold(keys)
+        return rest
+    }
+
+    private mutating func withhold(_ keys: some Collection<DefinitionKey>) {
         self.withheld.formUnion(keys)
         for key in keys { self.record.versions[key] = nil }
     }

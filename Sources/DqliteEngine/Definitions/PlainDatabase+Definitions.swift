@@ -1,4 +1,5 @@
 internal import CSQLite
+internal import DqliteProtocol
 
 extension PlainDatabase {
     /// The number of unknown definitions that the record of an imported file lists at most.
@@ -31,8 +32,41 @@ extension PlainDatabase {
         return items
     }
 
-    /// Returns the definitions on which the schema depends. Call this after ``check()``, which has shown that the
-    /// indexes match this connection's versions. The version of all others is not known.
+    /// Throws an error if a stored column does not match this connection's definitions. Call this after ``check()``.
+    func checkStoredColumns() throws(EngineError) {
+        var tables: [(name: String, sql: String)] = []
+        try self.forEachStep(of: StoredColumnCheck.tables) { tables.append(($0.text(0), $0.text(1))) }
+        let keys = Set(self.definitions.record.versions.keys)
+        for (name, sql) in tables where !self.uncheckedTables.contains(name.quoted(with: "'")) {
+            for check in StoredColumnCheck.all(ofTable: name, sql: sql, using: keys) {
+                do throws(EngineError) {
+                    if try self.run(check.query).isEmpty { continue }
+                } catch {
+                    guard error.code == UInt64(SQLITE_ERROR) else { throw error }
+                    self.uncheckedTables.insert(name.quoted(with: "'"))
+                    break
+                }
+                throw EngineError(
+                    code: FailureCode.corrupt,
+                    message: "\(check.problem); compute them again with an UPDATE, or give the node that version")
+            }
+        }
+    }
+
+    /// Defines a function or a collation that does nothing, so that SQLite accepts a schema which names it. Afterwards,
+    /// the connection must not build indexes.
+    func addPlaceholder(for key: DefinitionKey) {
+        switch key.kind {
+        case .function:
+            sqlite3_create_function(
+                self.handle, key.name, -1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, nil, { _, _, _ in }, nil, nil)
+        case .collation: sqlite3_create_collation(self.handle, key.name, SQLITE_UTF8, nil) { _, _, _, _, _ in 0 }
+        case .module: break
+        }
+    }
+
+    /// Returns the definitions on which the schema depends. Call this after ``checkStoredColumns()``, when the indexes
+    /// and the columns are known to match this connection's versions. The version of all others is not known.
     func definitionRecord() throws(EngineError) -> DefinitionRecord {
         let (own, builtIn) = (self.definitions.record.versions, Set(try Self.inMemory().definedItems().map(\.key)))
         var record = DefinitionRecord()

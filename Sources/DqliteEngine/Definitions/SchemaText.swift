@@ -23,11 +23,14 @@ struct SchemaText {
         [.symbol(".")]
         + ["as", "exists", "into", "join", "recursive", "references", "table", "view", "with"].map { .word($0) }
 
-    private var tokens: [Token] = []
+    private let bytes: [UInt8]
+    private let tokens: [Token]
+    /// The offset of each token in ``bytes``.
+    private let starts: [Int]
 
     init(_ sql: String) {
-        var sql = sql
-        self.tokens = sql.withUTF8 { Self.tokens(of: UnsafeRawBufferPointer($0)) }
+        self.bytes = Array(sql.utf8)
+        (self.tokens, self.starts) = self.bytes.withUnsafeBytes { Self.tokens(of: $0) }
     }
 
     private subscript(index: Int) -> Token { self.tokens.indices.contains(index) ? self.tokens[index] : .symbol(";") }
@@ -73,6 +76,24 @@ struct SchemaText {
         return keys
     }
 
+    /// The generated columns of a table, each with its expression in parentheses.
+    var generatedColumns: [(name: String, expression: String, isStored: Bool)] {
+        let closings = self.closings
+        guard self[1] == .word("table"), let first = self.tokens.firstIndex(of: .symbol("(")), let end = closings[first]
+        else { return [] }
+        var columns: [(name: String, expression: String, isStored: Bool)] = []
+        var (name, index) = (self[first + 1].name, first + 1)
+        while index < end {
+            if self[index] == .symbol(",") { name = self[index + 1].name }
+            if let closing = closings[index], self[index - 1] == .word("as"), let name {
+                let expression = String(decoding: self.bytes[self.starts[index]...self.starts[closing]], as: UTF8.self)
+                columns.append((name, expression, self[closing + 1] == .word("stored")))
+            }
+            index = (closings[index] ?? index) + 1
+        }
+        return columns
+    }
+
     /// The position of the closing parenthesis for that of each opening one.
     private var closings: [Int: Int] {
         var (open, closings) = ([Int](), [Int: Int]())
@@ -83,10 +104,11 @@ struct SchemaText {
         return closings
     }
 
-    private static func tokens(of sql: UnsafeRawBufferPointer) -> [Token] {
-        var tokens: [Token] = []
+    private static func tokens(of sql: UnsafeRawBufferPointer) -> (tokens: [Token], starts: [Int]) {
+        var (tokens, starts) = ([Token](), [Int]())
         var index = 0
         while case let start = SQLText.firstToken(in: sql, from: index, skippingSemicolons: false), start < sql.count {
+            starts.append(start)
             index = start + 1
             switch Unicode.Scalar(sql[start]) {
             case "'", "\"", "`", "[":
@@ -108,6 +130,6 @@ struct SchemaText {
             case let symbol: tokens.append(.symbol(symbol))
             }
         }
-        return tokens
+        return (tokens, starts)
     }
 }

@@ -53,13 +53,11 @@ extension PlainDatabase {
         sqlite3_collation_needed(self.handle, nil) { _, handle, _, name in
             sqlite3_create_collation(handle, name, SQLITE_UTF8, nil) { _, _, _, _, _ in 0 }
         }
-        let prefix = "unknown function: "
-        var names: Set<Substring> = []
-        while let obstacle = try self.obstacle(to: "PRAGMA quick_check(1)"), obstacle.hasPrefix(prefix) {
-            let name = obstacle.dropFirst(prefix.count).dropLast("()".count)
-            guard names.insert(name).inserted else { return }
-            sqlite3_create_function(
-                self.handle, String(name), -1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, nil, { _, _, _ in }, nil, nil)
+        var keys: Set<DefinitionKey> = []
+        while let key = try self.obstacle(to: "PRAGMA quick_check(1)").flatMap(DefinitionKey.init(missingIn:)),
+            keys.insert(key).inserted
+        {
+            self.addPlaceholder(for: key)
         }
     }
 

@@ -111,6 +111,7 @@ extension PlainDatabase {
     /// Throws an error if the database is damaged, or if no conversion gives it the format of a node.
     private func examine() throws(EngineError) -> (canEvaluateSchema: Bool, hasFormat: Bool) {
         let canEvaluateSchema = try self.check()
+        try self.checkStoredColumns()
         guard try self.run("PRAGMA encoding") == ["UTF-8"] else {
             throw Self.failure("it contains UTF-16; send it as SQL with \"dqlite sql\"")
         }

@@ -10,7 +10,12 @@ final class RowReader {
     struct Table {
         /// The quoted names of the values of a row. The rowid comes first, if there is one.
         let columns: [String]
+        /// The same names without that of the rowid.
+        let declaredColumns: ArraySlice<String>
         let hasRowID: Bool
+        /// Why SQLite cannot create the table with its definitions, or `nil` if it can. The columns of such a table
+        /// include the stored generated ones, because nothing can compute them again.
+        let obstacle: String?
         fileprivate let root: Int
         fileprivate let select: PlainStatement
     }
@@ -34,6 +39,8 @@ final class RowReader {
     private let database: PlainDatabase
     private let file: UnsafeMutablePointer<sqlite3_file>
     private let methods: UnsafeMutablePointer<Methods>
+    /// The error that has led to each placeholder.
+    private var placeholders: [DefinitionKey: String] = [:]
 
     /// - Parameter image: A temporary copy of the database, which the reader changes.
     init(_ image: PageFile, isLost: [Bool], definitions: Definitions) throws(EngineError) {
@@ -76,23 +83,41 @@ final class RowReader {
 
     /// Creates a table with its original statement.
     func table(_ name: String, sql: String) throws(EngineError) -> Table {
-        try self.database.run(sql)
+        let obstacle = try self.create(sql)
         let text = name.quoted(with: "'")
         let all = try self.database.run("SELECT lower(name) FROM pragma_table_xinfo(\(text))")
-        var columns = try self.database.run("SELECT name FROM pragma_table_xinfo(\(text)) WHERE hidden = 0")
+        let kinds = obstacle == nil ? "0" : "0, 3"
+        var columns = try self.database.run("SELECT name FROM pragma_table_xinfo(\(text)) WHERE hidden IN (\(kinds))")
         let hasRowID = try self.database.number("SELECT wr FROM pragma_table_list(\(text))") == 0
-        if hasRowID, let alias = ["rowid", "_rowid_", "oid"].first(where: { !all.contains($0) }) {
-            columns.insert(alias, at: 0)
-        }
+        let alias = hasRowID ? ["rowid", "_rowid_", "oid"].first { !all.contains($0) } : nil
+        if let alias { columns.insert(alias, at: 0) }
         columns = columns.map { $0.quoted() }
         // Otherwise, SQLite may read one of the empty indexes.
         let key = try self.database.run("SELECT name FROM pragma_index_list(\(text)) WHERE origin = 'pk'").first ?? ""
         let source = name.quoted() + (hasRowID ? " NOT INDEXED" : " INDEXED BY \(key.quoted())")
         return Table(
-            columns: columns, hasRowID: hasRowID,
+            columns: columns, declaredColumns: columns.dropFirst(alias == nil ? 0 : 1), hasRowID: hasRowID,
+            obstacle: obstacle,
             root: try self.database.number(
                 "SELECT rootpage FROM sqlite_schema WHERE type = 'table' AND name = \(text)"),
             select: try PlainStatement(self.database, "SELECT \(columns.joined(separator: ", ")) FROM \(source)"))
+    }
+
+    /// Runs CREATE TABLE with placeholders for missing definitions, and returns SQLite's error about one of these.
+    private func create(_ sql: String) throws(EngineError) -> String? {
+        let named = SchemaText(sql).definitions
+        while true {
+            do throws(EngineError) {
+                try self.database.run(sql)
+                return self.placeholders.keys.filter(named.contains).min().flatMap { self.placeholders[$0] }
+            } catch {
+                guard let key = DefinitionKey(missingIn: error.message), self.placeholders[key] == nil else {
+                    throw error
+                }
+                self.placeholders[key] = error.message
+                self.database.addPlaceholder(for: key)
+            }
+        }
     }
 
     /// Creates a table with the columns `c1`, `c2`, and so on, for rows whose definition is not known.

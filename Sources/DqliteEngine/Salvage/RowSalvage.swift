@@ -55,7 +55,7 @@ package struct RowSalvage {
             try self.output.run("PRAGMA \(pragma) = \(value)")
         }
         for object in self.objects where object.table != nil && object.name != "sqlite_sequence" {
-            try self.output.run(object.sql)
+            try self.createTable(object)
             try self.copyRows(of: object)
         }
         // SQLite has created this table, and has filled it with the highest rowids that remain.
@@ -81,6 +81,17 @@ package struct RowSalvage {
         }
         try self.save(orphans)
         try self.output.run("COMMIT")
+    }
+
+    /// Creates a table. If it needs a missing function or collation, it gets only the names of its columns, because an
+    /// index in a wrong order would be damaged.
+    private mutating func createTable(_ object: Object) throws(EngineError) {
+        guard let table = object.table, let obstacle = table.obstacle else {
+            try self.output.run(object.sql)
+            return
+        }
+        try self.output.run("CREATE TABLE \(object.name.quoted()) (\(table.declaredColumns.joined(separator: ", ")))")
+        self.losses.append("table \(object.name.quoted()) is saved without its types and constraints: \(obstacle)")
     }
 
     /// Runs `body`. If SQLite rejects a statement, undoes all of them, and reports that the object is left out.

@@ -202,7 +202,7 @@ final class Uploads: Sendable {
             } catch {
                 throw .rejected(error.code, "cannot import the file: \(error.message)")
             }
-            self.logger.warnOfUnknown(record, in: name)
+            self.logger.warn(ofMissing: record.keys(missingIn: definitions.record), in: name)
             guard let engine = self.engines.engine else { throw .isReceiving }
             // The transaction reserves its own space.
             file.space.use(.max)
@@ -224,9 +224,9 @@ final class Uploads: Sendable {
 
 extension Logger {
     /// Names the definitions without which a database is imported.
-    fileprivate func warnOfUnknown(_ record: DefinitionRecord, in database: String) {
-        guard !record.unknownKeys.isEmpty else { return }
-        let names = record.unknownKeys.map(\.description).joined(separator: ", ")
+    fileprivate func warn(ofMissing keys: [DefinitionKey], in database: String) {
+        guard !keys.isEmpty else { return }
+        let names = keys.map(\.description).joined(separator: ", ")
         self.warning(
             "Importing a database without definitions that it needs; add them, and run REINDEX",
             metadata: ["dqlite.database": "\(database)", "dqlite.definitions": "\(names)"])

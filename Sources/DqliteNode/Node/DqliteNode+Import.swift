@@ -22,20 +22,20 @@ extension DqliteNode {
     /// - Parameters:
     ///   - name: The name of the database.
     ///   - file: The path of a SQLite database, which does not change.
-    /// - Returns: The definitions that the database needs but was not checked with, such as "the function fold".
+    /// - Returns: The definitions that the database needs and the node lacks, such as "the function fold".
     @discardableResult
     package func importDatabase(
         _ name: String, from file: String, work: WorkProgress = WorkProgress()
     ) async throws -> [String] {
         try self.checkNotRun()
-        let unknown = Mutex<[String]>([])
+        let missing = Mutex<[String]>([])
         try await Self.interruptible { [configuration = self.configuration] interruption in
             do {
                 try Engine.checkFileName(name)
                 try DatabaseImport(
                     name: name, file: file, configuration: configuration, interruption: interruption, work: work
-                ) { record in
-                    unknown.withLock { $0 = record.unknownKeys.map(\.description) }
+                ) { keys in
+                    missing.withLock { $0 = keys.map(\.description) }
                 }.run()
             } catch let error as EngineError {
                 throw DqliteNodeError(.engine, error.message)
@@ -45,7 +45,7 @@ extension DqliteNode {
                 throw DqliteNodeError(.dataDirectory, error.message)
             }
         }
-        return unknown.withLock { $0 }
+        return missing.withLock { $0 }
     }
 }
 
@@ -56,8 +56,8 @@ private struct DatabaseImport {
     let configuration: DqliteNodeConfiguration
     let interruption: PlainDatabase.Interruption
     let work: WorkProgress
-    /// Receives the definitions on which the database depends.
-    let found: (DefinitionRecord) -> Void
+    /// Receives the definitions that the database needs and the node lacks.
+    let foundMissing: ([DefinitionKey]) -> Void
 
     /// A checked file in the format of a node.
     private typealias Copy = (path: String, digest: UInt64, definitions: DefinitionRecord)
@@ -166,7 +166,7 @@ private struct DatabaseImport {
                     self.file, to: copy.path, interruption: self.interruption, definitions: definitions
                 ) { copy.definitions = $0 }
                 copy.digest = digest
-                self.found(copy.definitions)
+                self.foundMissing(copy.definitions.keys(missingIn: definitions.record))
             } catch {
                 throw DqliteNodeError(.engine, "cannot import \(self.file): \(error.message)")
             }

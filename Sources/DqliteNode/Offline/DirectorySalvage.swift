@@ -172,9 +172,16 @@ package struct DirectorySalvage {
         let lostPages = isLost.count { $0 }
         var losses: [String] = []
         data.work.report("Checking \(name.debugDescription)")
-        let definitions = self.definitions
-        let isExact =
-            lostPages == 0 && (try? PlainDatabase.check(copy, interruption: .init(), definitions: definitions)) != nil
+        let conflicts = database.conflicts(with: self.definitions, at: plan.index ?? .zero)
+        let definitions = self.definitions.without(conflicts)
+        var notes = conflicts.map { "the given version of \($0) is not used, because it has not built this database" }
+        var isExact = lostPages == 0
+        do throws(EngineError) {
+            if isExact { try PlainDatabase.check(copy, interruption: .init(), definitions: definitions) }
+        } catch {
+            isExact = false
+            notes.append("its indexes are built again, because SQLite's check has failed: \(error.message)")
+        }
         if !isExact {
             data.work.report("Saving the intact rows of \(name.debugDescription)")
             do throws(EngineError) {
@@ -191,6 +198,7 @@ package struct DirectorySalvage {
 
         self.report("\(name): saved as \(path)" + (plan.index.map { ", at log index \($0)" } ?? ""))
         if let problem = database.fileProblem { self.report("  \(problem)") }
+        for note in notes { self.report("  \(note)") }
         if lostPages > 0 {
             self.report(
                 "  damaged, and not in the log: \(lostPages) of \(counted(isLost.count, "page"))"

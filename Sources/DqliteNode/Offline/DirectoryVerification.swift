@@ -68,6 +68,9 @@ package struct DirectoryVerification: Sendable {
         let redo = database.changes(after: progress.done, through: progress.intent)
         let isDeleted = database.changes.last?.leavesBlank ?? !database.hasContent
         if !isDeleted { self.databaseCount += 1 }
+        for key in database.conflicts(with: self.definitions, at: data.lastIndex) {
+            self.notes.append("\(path) was not built with the given version of \(key)")
+        }
         // The log has all pages of such a database.
         guard database.hasContent || progress.needsFile else { return }
         let hasRedo = data.hasEntries(after: progress.done, through: progress.intent)

@@ -20,6 +20,8 @@ struct StoredData {
         /// The size of the database in pages, or `nil` if the entry does not write page 1.
         var size: Int?
         var pages: [(number: UInt32, checksum: UInt32)] = []
+        /// The encoded record of the database's definitions, or `nil` if the entry keeps it.
+        var definitions: [UInt8]?
     }
 
     let log: LogRemains
@@ -106,6 +108,7 @@ struct StoredData {
                 }
                 guard let (database, leavesBlank, part) = entry.change else { continue }
                 var change = Change(index: index, source: index, run: position, leavesBlank: leavesBlank)
+                if part.isLast { change.definitions = entry.definitions }
                 entry.forEachPage { number, page in
                     if number == 1 { change.size = PageFile.pageCount(in: page) }
                     change.pages.append((UInt32(number), PageChecksums.checksum(of: page, number: number)))

@@ -190,6 +190,8 @@ import Testing
                         try await client.replace("other", with: file)
                     }
                     #expect(error?.server?.message.contains("other functions or collations") == true)
+                    let warnings = try await cluster.status().members[0].definitionWarnings
+                    #expect(warnings.last == #"the database "test" needs a REINDEX to use the function fold"#)
                     try await client.execute("REINDEX")
                     try await self.expectIntact(client)
                 }
@@ -244,6 +246,43 @@ import Testing
                     try await self.expectRefusal(client) { "not checked with version 1 of \($0)" }
                 }
             }
+        }
+    }
+
+    @Test func importNamesOnlyWhatTheNodeLacks() async throws {
+        try await withTemporaryDirectoryAsync { folder throws in
+            let schema = "CREATE TABLE t (a COLLATE sorted UNIQUE); CREATE INDEX i ON t (fold(a))"
+            #expect(try PlainDefinitions(path: folder + "/app.db").run(schema).failure == "")
+            var configuration = DqliteNodeConfiguration(
+                address: .hostname("127.0.0.1", port: 0), dataDirectory: folder + "/1")
+            configuration.functions = [SampleDefinitions.fold(1)]
+            let node = DqliteNode(configuration: configuration, logger: DqliteTestCluster.quiet)
+            #expect(try await node.importDatabase("test", from: folder + "/app.db") == ["the collation sorted"])
+        }
+    }
+
+    @Test func salvageSavesRowsWithoutTheirDefinitions() async throws {
+        try await withTemporaryDirectoryAsync { folder in
+            let node = StoppedNode(path: folder)
+            let plain = try PlainDefinitions(path: node.oracle)
+            let both = """
+                ; CREATE TABLE both (id INTEGER PRIMARY KEY, name ANY COLLATE sorted UNIQUE CHECK (fold(name) > ''),
+                    kept TEXT AS (fold(name)) STORED, computed TEXT AS (fold(name))) STRICT;
+                INSERT INTO both VALUES (7, 'Ä'), (9, '12')
+                """
+            #expect(plain.run(SampleDefinitions.schema + both).failure == "")
+            try await StoppedNode.import(node.oracle, into: node.directory)
+            try await node.run(["INSERT INTO plain VALUES ('x')"])
+            try node.flip(page: try node.pages(where: "name = 'folded_name'")[0])
+            let (file, report, hasLoss) = try node.salvage()
+            for query in [
+                "SELECT name FROM folded", "SELECT name FROM collated ORDER BY name COLLATE BINARY",
+                "SELECT rowid || id || quote(name) || kept FROM both NOT INDEXED", "SELECT name FROM plain ORDER BY 1",
+            ] {
+                #expect(try PlainSQLite.rows(in: file, query) == plain.run(query).rows, "\(report)")
+            }
+            #expect(hasLoss && report.contains(#"table "collated" is saved without its types and constraints"#))
+            #expect(report.contains(#"index "folded_name" is left out"#))
         }
     }
 

@@ -79,6 +79,36 @@
             }
         }
 
+        @Test func offlineCommandsUseOnlyTheRecordedVersion() async throws {
+            try await withTemporaryDirectoryAsync { folder in
+                let (right, other) = (try Self.library(in: folder, factor: 2), try Self.library(in: folder, factor: 3))
+                let node = StoppedNode(path: folder)
+                try await DqliteTestCluster.with(nodes: 1) {
+                    ($0.dataDirectory, $0.extensions) = (node.directory, [.init(path: right)])
+                } _: { cluster in
+                    try await cluster.withClient {
+                        try await $0.execute("CREATE TABLE t (a); CREATE INDEX i ON t (scale(a))")
+                        try await $0.execute("INSERT INTO t VALUES (1), (2)")
+                    }
+                }
+                var files: [Data] = []
+                for library in [right, other] {
+                    let output = "\(folder)/saved-\(files.count)"
+                    let saved = try await self.tool(
+                        "salvage", "--data-dir", node.directory, "--extension", library, output)
+                    let checked = try await self.tool("verify", "--data-dir", node.directory, "--extension", library)
+                    for result in [saved, checked] {
+                        #expect(result.status == 0, "\(result)")
+                        #expect(result.output.contains("given version of the function scale") == (library == other))
+                    }
+                    files.append(try Data(contentsOf: URL(filePath: output + "/test.db")))
+                }
+                #expect(files[0] == files[1])
+                let result = try await self.tool("verify", "--members", "127.0.0.1:0", "--extension", right)
+                #expect(result.errors.contains("--extension needs --data-dir"))
+            }
+        }
+
         @Test func extensionCannotAddCollationsOnDemand() async throws {
             try await withTemporaryDirectoryAsync { folder in
                 let path = try Self.library(in: folder, factor: 2, more: "sqlite3_collation_needed(db, 0, needed);")
