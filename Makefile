@@ -88,7 +88,7 @@ crash-test: ## Repeatedly kill a node under load, and check its data (KILLS=200)
 	@scripts/install-dependencies sqlite protobuf
 	@scripts/crash-test --kills $(or $(KILLS),200)
 
-# SEED=N, PAGES_PER_SECOND=N, SMALL_BOUNDS=yes, and RELEASED_COMMIT=COMMIT are optional.
+# SEED=N, PAGES_PER_SECOND=N, and SMALL_BOUNDS=yes are optional.
 soak: ## Run a real cluster without a pause, and check that nothing keeps growing (MINUTES=10)
 	@scripts/install-dependencies sqlite
 	@scripts/soak --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED)) \

@@ -1,8 +1,11 @@
 import CSQLite
 
-/// A function and a collation for the index of a simulated tenant. Plain SQLite gets them too, to check its backups.
+/// A function and a collation for an index of tenants. Plain SQLite gets them too, to check their copies. The nodes of
+/// a soak get them from `Tests/SoakExtension`.
 package enum TenantDefinitions {
-    package static let index = "CREATE INDEX IF NOT EXISTS item_tag ON item ((remainder(id) || '') COLLATE backward)"
+    package static func index(on table: String) -> String {
+        "CREATE INDEX IF NOT EXISTS tag ON \(table) ((remainder(id) || '') COLLATE backward)"
+    }
 
     package static func remainder(_ number: Int64) -> Int64 { number % 7 }
 

@@ -13,7 +13,8 @@ struct Soak: AsyncParsableCommand {
             Writers update random rows, and insert and delete indexed ones. Readers hold overlapping snapshots on all \
             nodes, live queries run, tenants are created, imported, and deleted, and the nodes save backups. The \
             amount of data is level. The run fails if a row is wrong, if a node exits, or if memory, descriptors, \
-            threads, files, or latency keep growing. It needs Linux, and up to 4 GiB in TMPDIR.
+            threads, files, or latency keep growing. It needs Linux, and up to 4 GiB in TMPDIR. Start it with \
+            scripts/soak, which builds the extension of the nodes.
             """)
 
     @Option(help: "The number of minutes with load.") var minutes = 10.0

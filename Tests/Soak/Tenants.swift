@@ -1,5 +1,6 @@
 import DqliteClient
 import DqliteProtocol
+import NodeProcess
 import TestSupport
 
 /// Creates databases with ever new names, and deletes as many.
@@ -13,6 +14,7 @@ struct Tenants {
         fileprivate var creation: String {
             """
             CREATE TABLE IF NOT EXISTS note (id INTEGER PRIMARY KEY, owner TEXT NOT NULL, padding BLOB NOT NULL);
+            \(TenantDefinitions.index(on: "note"));
             WITH n (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n WHERE id < \(self.rows))
             INSERT OR REPLACE INTO note SELECT id, '\(self.name)', zeroblob(3000) FROM n
             """

@@ -53,6 +53,7 @@ struct Torture: AsyncParsableCommand {
             """,
         transform: { Programs(folder: URL(filePath: $0)) })
     var upgradeFrom: Programs?
+    @Option(help: "The version of the clusters that these programs create.") var releasedVersion = 0
 
     private static var kindNames: String { Self.names(Fault.Kind.allCases) }
 
@@ -83,7 +84,9 @@ struct Torture: AsyncParsableCommand {
 
     /// The command that repeats this run.
     private var command: String {
-        if self.upgradeFrom != nil { return "scripts/test-upgrade --seed \(self.seed) --clients \(self.clients)" }
+        if self.upgradeFrom != nil {
+            return "VERSIONS=\(self.releasedVersion) scripts/test-upgrade --seed \(self.seed) --clients \(self.clients)"
+        }
         if self.plantDefect { return "scripts/torture --defect --seed \(self.seed)" }
         let names = Self.names(Fault.Kind.allCases.filter(self.faults.contains))
         let ways = Damage.Way.allCases.filter(self.damage.contains)
@@ -109,7 +112,8 @@ struct Torture: AsyncParsableCommand {
                 faults: isUpgrade ? [] : self.faults, ways: self.damage,
                 hasHostileClient: !self.withoutHostileClient && !isUpgrade,
                 isVerbose: self.verbose, logLevel: self.logLevel, plantsLostWrites: self.plantLostWrite,
-                hasPlantedDefect: self.plantDefect, released: self.upgradeFrom),
+                hasPlantedDefect: self.plantDefect, released: self.upgradeFrom,
+                releasedVersion: self.releasedVersion),
             directory: directory)
         let report: Report
         do {

@@ -22,9 +22,11 @@ struct TortureRun {
         var hasPlantedDefect: Bool
         /// The programs that create the cluster. If there are any, ``UpgradeScenario`` replaces the random faults.
         var released: Programs?
+        /// The version of the cluster that they create.
+        var releasedVersion = 0
 
-        /// The release has no local reads or observers, and nodes with the planted defect return wrong rows forever.
-        var checksReads: Bool { self.released == nil && !self.hasPlantedDefect }
+        /// Version 2 has no local reads or observers, and nodes with the planted defect return wrong rows forever.
+        var checksReads: Bool { self.releasedVersion != 2 && !self.hasPlantedDefect }
     }
 
     let settings: Settings
@@ -137,7 +139,8 @@ struct TortureRun {
                     let client = self.commandLineClient(released, nodes)
                     group.addTask { await client.run() }
                     var scenario = UpgradeScenario(
-                        nodes: nodes, released: released, admin: admin, releasedClient: client, run: self.run)
+                        nodes: nodes, released: released, releasedVersion: settings.releasedVersion, admin: admin,
+                        releasedClient: client, run: self.run)
                     try await scenario.perform(seed: settings.seed)
                     faults = scenario.faults
                     return

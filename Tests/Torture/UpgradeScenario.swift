@@ -1,4 +1,5 @@
 import DqliteClient
+import DqliteRaft
 import Foundation
 import NodeProcess
 import TestSupport
@@ -7,12 +8,12 @@ import TortureChecks
 /// Upgrades and rolls back the nodes of a cluster that a released program has created, and then raises the cluster's
 /// version. The run's clients work meanwhile.
 struct UpgradeScenario {
-    /// The version of clusters that the released program creates.
-    private static let releasedVersion = 2
-    private static let currentVersion = 3
+    private static let currentVersion = Int(ClusterVersion.newest.rawValue)
 
     let nodes: [TortureNode]
     let released: Programs
+    /// The version of clusters that the released program creates.
+    let releasedVersion: Int
     let admin: DqliteClient
     /// The released `dqlite sql`.
     let releasedClient: CommandLineClient
@@ -47,7 +48,7 @@ struct UpgradeScenario {
         try await self.lead(self.nodes[step.leader])
         let wereAllUpgraded = await self.releasedNodes.isEmpty
         try await self.stop(node, isKilled: step.isKilled)
-        try await self.expectVersion(Self.releasedVersion, of: node)
+        try await self.expectVersion(self.releasedVersion, of: node)
         // The other nodes last saw today's program on this node, but it returns with the released one.
         if wereAllUpgraded { try await self.expectRefusal(naming: [node]) }
         if step.needsSnapshot { await node.wipe() }

@@ -51,8 +51,10 @@ struct SimulatedTenant {
         default:
             // Leaders without clients lack the definitions of this index, and refuse the change.
             let hasIndex = self.cluster.plan.firstVersion == nil && name == "tenant-3.db"
-            let statements = self.statements(version) + (hasIndex ? [TenantDefinitions.index] : [])
-            await self.change(to: version, nil) { try await client.transact(statements) }
+            let statements = self.statements(version) + (hasIndex ? [TenantDefinitions.index(on: "item")] : [])
+            await self.change(to: version, hasIndex ? .indexWithDefinitions : nil) {
+                try await client.transact(statements)
+            }
         }
     }
 

@@ -4,7 +4,7 @@ enum Situation: String, CaseIterable, Sendable {
     case ambush, lostUnsyncedData, powerFailureOfAll, checkedDisks, importedTenant, deletedTenant, vacuumedTenant,
         checkedBackup, restoredMoment
     case damageOnSeveralNodes, damageOnAllNodes, lostDatabase
-    case endedSession, endedWriter
+    case endedSession, endedWriter, indexWithDefinitions
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
 
     // Nodes log these.
@@ -22,7 +22,7 @@ enum Situation: String, CaseIterable, Sendable {
             .fullDisksOfAll,
             .lossOfOtherDisks, .unknownOutcome:
             nil
-        case .endedSession, .endedWriter: nil
+        case .endedSession, .endedWriter, .indexWithDefinitions: nil
         case .noticedRemoval: "This node was removed"
         case .slowStatement: "A statement is slow"
         case .tornLog: "Removed an incomplete write"
