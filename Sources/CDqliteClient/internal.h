@@ -157,7 +157,7 @@ struct dqlc_link {
     uint64_t applied_index;
     int64_t applied_time;
     // The node reports these when it opens the database.
-    bool serves_local_reads, knows_resolve, knows_await_change;
+    bool serves_local_reads, knows_resolve, knows_await_change, knows_batches;
     int64_t heartbeat_interval;
     // Whether a transaction needs heartbeats, and when the next one is due.
     bool needs_heartbeats;

@@ -88,6 +88,9 @@ attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, 
     if (status == DQLITE_CLIENT_OK && is_exactly_once && client->link->write_session) status = refresh_index(client);
     if (status != DQLITE_CLIENT_OK) return status;
     const struct dqlc_link *link = client->link;
+    if (request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH && !link->knows_batches) {
+        return dqlc_fail(&client->error, DQLITE_CLIENT_ERROR, "the leader is too old for batches, so upgrade it");
+    }
     if (is_exactly_once && link->write_session) {
         request->exactly_once_session = link->write_session;
         request->exactly_once_sequence = link->last_request_id + 1;

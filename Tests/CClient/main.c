@@ -66,6 +66,10 @@ static int open_files(void) {
     return count;
 }
 
+bool has_old_nodes(void) {
+    return getenv("OLD_NODES") != NULL;
+}
+
 int main(int argc, char **argv) {
     int files = open_files();
     if (argc == 2 && strcmp(argv[1], "mocks") == 0) {

@@ -41,6 +41,7 @@ def main():
         test_commands(old, new, "The cluster has version")
         test_commands(new, old, "supports only version 3; upgrade all nodes first")
         # These tests resolve writes, and await changes.
+        os.environ["OLD_NODES"] = "yes"
         test_with_sanitizers(old)
 
 

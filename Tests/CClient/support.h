@@ -28,6 +28,8 @@ dqlite_client_stmt *prepare(dqlite_client *client, const char *sql);
 // Returns the only value of a query.
 int64_t integer(dqlite_client *client, const char *sql);
 void pause_briefly(void);
+// Whether the nodes are those of the release 0.3.0.
+bool has_old_nodes(void);
 // Asks run.py to kill, freeze, or start a node, and waits until it has done so.
 void command(const char *verb, const char *address);
 
