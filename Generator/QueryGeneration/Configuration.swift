@@ -60,7 +60,7 @@ struct Configuration {
         guard let file else { return }
         var offsets: [String: Int] = [:]
         for line in file.lines {
-            let words = Array(file.words(in: line).prefix { !$0.text.hasPrefix("#") })
+            let words = Self.splittingKey(Array(file.words(in: line).prefix { !$0.text.hasPrefix("#") }))
             guard let first = words.first else { continue }
             do throws(Mistake) {
                 guard let subject = try self.apply(first, words.dropFirst()),
@@ -71,6 +71,18 @@ struct Configuration {
                 diagnostics.error(file, error.offset, error.message)
             }
         }
+    }
+
+    /// Separates the name of a setting from a value that follows its colon directly.
+    private static func splittingKey(_ words: [SourceFile.Word]) -> [SourceFile.Word] {
+        guard let first = words.first, case let parts = first.text.split(separator: ":", maxSplits: 1),
+            parts.count == 2,
+            // An invisible character remains in the name, whose error then explains it.
+            parts[1].first?.isASCII == true
+        else { return words }
+        let key = SourceFile.Word(text: String(parts[0]), offset: first.offset)
+        let value = SourceFile.Word(text: String(parts[1]), offset: first.offset + parts[0].utf8.count + 1)
+        return [key, value] + words.dropFirst()
     }
 
     /// - Returns: The subject of the setting, if another line can replace it.
@@ -108,8 +120,12 @@ struct Configuration {
             self.functions.removeAll { ($0.0.name, $0.0.arguments.count) == (function.name, function.arguments.count) }
             self.functions.append((function, words[1].offset))
             return "function \(function.name) \(function.arguments.count)"
-        case ("collation", 1):
-            self.collations.append(values[0])
+        case ("collation", 1...):
+            let sql = SQLText(values.joined(separator: " "))
+            guard let collation = sql.count == 1 ? sql.name(0) : values.count == 1 ? values[0] : nil else {
+                throw Mistake(words[1].offset, "expected one name; put a name with spaces in double quotes")
+            }
+            self.collations.append(collation)
             return nil
         case ("extension", 1...):
             self.extensions.append(SourceFile.Word(text: values.joined(separator: " "), offset: words[1].offset))

@@ -55,6 +55,7 @@ public struct QueryGeneration: Sendable {
             var schema = try Schema(database, types: TypeMap(settings.types))
             schema.functions = settings.functions.map(\.function)
             let enums = try schema.apply(settings, database, &self.log)
+            schema.checkCalls(settings, database, &self.log)
             guard !self.log.hasErrors else { return }
             self.generate(queries, settings, database, schema)
             var file = SwiftFile(source: "Migrations", settings, types: [])

@@ -3,7 +3,9 @@ import Testing
 
 /// The functions and collations of `queries.conf`.
 @Suite struct DeclaredFunctionTests {
-    private func generate(_ query: String, settings: String = "") -> (code: String, messages: String) {
+    private func generate(_ query: String, settings: String = "", migration: String = "") -> (
+        code: String, messages: String
+    ) {
         let schema = """
             CREATE TABLE t (id INTEGER PRIMARY KEY, name TEXT NOT NULL COLLATE caseless CHECK (name REGEXP '.'),
                 note TEXT, size INTEGER NOT NULL AS (score(name, 1)) STORED) STRICT;
@@ -20,7 +22,7 @@ import Testing
 
             """
         let result = QueryGeneration(
-            migrations: [SourceFile(path: "0001_schema.sql", text: schema)],
+            migrations: [SourceFile(path: "0001_schema.sql", text: schema + migration)],
             queries: [SourceFile(path: "query.sql", text: "-- name: run :many\n-- scan: ok\n" + query)],
             configuration: SourceFile(path: "queries.conf", text: declarations + settings))
         return (result.files.first?.text ?? "", result.diagnostics.map { "\($0)" }.joined())
@@ -51,6 +53,38 @@ import Testing
     func wrongCallIsAnError(_ expression: String, _ message: String) {
         let messages = self.generate("SELECT \(expression) FROM t;").messages
         #expect(messages.contains(message), "\(messages)")
+    }
+
+    @Test(arguments: [
+        ("Int", "fold(:x)", "must be TEXT, but is INTEGER"), ("String", "product(:x)", "must be REAL, but is TEXT"),
+        ("Data", "note REGEXP :x", "but is BLOB"), ("Int", "product(:x)", ""), ("Title", "fold(:x)", ""),
+    ])
+    func annotatedParameterMustFit(_ type: String, _ expression: String, _ message: String) {
+        let messages = self.generate("-- param: x \(type)\nSELECT \(expression) AS value FROM t;").messages
+        #expect(message.isEmpty ? messages.isEmpty : messages.contains(message), "\(messages)")
+    }
+
+    @Test(arguments: [
+        ("CREATE INDEX i ON t (fold(id))", "must be TEXT"), ("CREATE INDEX i ON t (id) WHERE fold(id) > ''", "must be"),
+        ("CREATE TABLE u (n INTEGER, g AS (fold(n)))", "must be TEXT"),
+        ("CREATE TABLE u (n INTEGER, g AS (fold(n)) STORED)", "must be TEXT"),
+        ("CREATE TABLE u (n INTEGER CHECK (fold(n) > ''))", "must be TEXT"),
+        ("CREATE TABLE u (n INTEGER, d TEXT DEFAULT (fold(1)))", "must be TEXT"),
+        ("CREATE TABLE u (d TEXT DEFAULT (fold('a', 'b')))", "wrong number"),
+        ("CREATE VIEW v AS SELECT fold(id) FROM t", "must be TEXT"),
+        ("CREATE TRIGGER r AFTER UPDATE OF note ON t BEGIN SELECT fold(new.name, 1); END", "wrong number"),
+    ])
+    func wrongCallInSchemaIsAnError(_ migration: String, _ message: String) {
+        let messages = self.generate("SELECT 1;", migration: migration).messages
+        #expect(messages.contains("queries.conf:1:11: error: the ") && messages.contains(message), "\(messages)")
+    }
+
+    @Test(arguments: [
+        ("collation:de_DE", "de_DE"), (#"collation: "de""#, "de"), ("collation: de-DE", "[de-DE]"),
+        (#"collation: "two words""#, "[two words]"),
+    ])
+    func collationIsDeclaredAsTyped(_ line: String, _ name: String) {
+        #expect(self.generate("SELECT id FROM t ORDER BY note COLLATE \(name);", settings: line).messages == "")
     }
 
     @Test(arguments: [

@@ -168,10 +168,10 @@ struct StatementAnalysis {
     }
 
     /// Returns the first call of a declared function with an argument of a wrong type, or `nil` if none is known.
-    func wrongCall(parameters: [Relation.Field]) -> (name: String, message: String)? {
+    func wrongCall(parameters: [Relation.Field], includingSchema: Bool = false) -> (name: String, message: String)? {
         guard !self.schema.functions.isEmpty, let program = self.program else { return nil }
         let interpreter = self.interpreter(program, parameters)
-        return interpreter.run() ? interpreter.wrongCall : nil
+        return interpreter.run() ? interpreter.wrongCall(includingSchema: includingSchema) : nil
     }
 
     private func column(_ field: Relation.Field) -> Column {

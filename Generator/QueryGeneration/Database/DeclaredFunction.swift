@@ -61,8 +61,7 @@ extension Interpreter {
             guard expected.notNull != StorageClasses.any.notNull else { continue }
             self.use(state, first + index, at: position, Use(strength: .expression, classes: expected.notNull))
         }
-        // The other calls belong to indexes, constraints, and generated columns, not to the statement.
-        if self.program[position].opcode != .pureFunc { self.passedArguments[position] = passed }
+        self.passedArguments[position] = passed
         return Value(classes: result, origin: .unknown)
     }
 
@@ -71,9 +70,12 @@ extension Interpreter {
         self.schema.functions.first { $0.name == call.name && $0.arguments.count == call.argumentCount }
     }
 
-    /// The first call that passes an argument of a wrong type, after ``run()``.
-    var wrongCall: (name: String, message: String)? {
-        for (position, passed) in self.passedArguments.sorted(by: { $0.key < $1.key }) {
+    /// Returns the first call that passes an argument of a wrong type. Call this after ``run()``.
+    ///
+    /// - Parameter includingSchema: Whether the calls of indexes, constraints, and generated columns count.
+    func wrongCall(includingSchema: Bool) -> (name: String, message: String)? {
+        for (position, passed) in self.passedArguments.sorted(by: { $0.key < $1.key })
+        where includingSchema || self.program[position].opcode != .pureFunc {
             guard let function = self.calls[position].flatMap({ self.declaration(of: $0) }) else { continue }
             for (index, classes) in passed.enumerated() {
                 if let message = function.mistake(passing: classes, at: index) { return (function.name, message) }

@@ -15,6 +15,18 @@ struct SwiftType: Hashable, Sendable {
     /// Whether the type can represent NULL, and therefore needs no optional.
     var includesNull: Bool { self == .value }
 
+    /// The storage classes that a parameter of this type is sent as. An annotation keeps the ``classes`` of its column.
+    var boundClasses: StorageClasses {
+        switch self.name {
+        case _ where self.form != nil: self.classes
+        case "String": .text
+        case "Bool", "Int", "Int8", "Int16", "Int32", "Int64", "UInt", "UInt8", "UInt16", "UInt32", "UInt64": .integer
+        case "Double", "Float": .real
+        case "[UInt8]", "Data", "ByteBuffer": .blob
+        default: self.classes
+        }
+    }
+
     func spelled(isOptional: Bool) -> String { isOptional && !self.includesNull ? self.name + "?" : self.name }
 }
 

@@ -5,6 +5,8 @@ struct ParameterTypes {
     private(set) var released: [QueryFunction.Parameter]?
     /// The possible values of the parameters, for the analysis of the result.
     private(set) var fields: [Relation.Field] = []
+    /// The same as functions receive them, which no affinity converts.
+    private(set) var arguments: [Relation.Field] = []
     /// The columns that the parameters are compared with or stored in.
     private(set) var uses: [ColumnWarnings.Use] = []
     let numbers: ParameterNumbers
@@ -61,6 +63,7 @@ struct ParameterTypes {
                 Relation.Field(
                     classes: isOptional || type.includesNull ? type.classes | .null : type.classes,
                     origin: use.column.map(Origin.column) ?? .unknown))
+            self.arguments.append(Relation.Field(classes: type.boundClasses | .null))
             if let column = use.column {
                 self.uses.append(
                     .init(

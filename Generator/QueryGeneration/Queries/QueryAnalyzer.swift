@@ -95,7 +95,7 @@ struct QueryAnalyzer {
             let before = analysis.columns(parameters: required.fields, of: statement)
             if before != types { (inferred, types) = (required, before) }
         }
-        if let (name, message) = sorted.wrongCall(parameters: inferred.fields) {
+        if let (name, message) = sorted.wrongCall(parameters: inferred.arguments) {
             throw Mistake(query.sql.offset(query.sql.firstName(name) ?? 0), message)
         }
         let lists = EmptyLists(sql: expanded, omitted: unsorted?.omitted ?? [], parameters: inferred)
