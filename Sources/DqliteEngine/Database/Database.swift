@@ -293,6 +293,8 @@ final class Database: AlarmTarget {
     /// Whether a transaction is open, or has to end.
     var hasOpenTransaction: Bool { self.state.withLock { $0.writers }.contains { $0.cannotWait } }
 
+    var isLeading: Bool { self.state.withLock { $0.term != nil } }
+
     /// Rolls back open transactions because of a leadership transfer.
     func abortTransactions() {
         for session in self.state.withLock({ $0.writers }) {

@@ -225,6 +225,9 @@ final class Connection {
         return self.definitions?.explanation(of: message).map { "\(message); \($0)" } ?? message
     }
 
+    /// Whether the last error is about a function, a collation, or a module that another node may have.
+    var lacksDefinition: Bool { self.definitions?.explanation(of: String(cString: sqlite3_errmsg(self.handle))) != nil }
+
     /// The sequence number of the newest transaction whose changes this connection may have read, or `nil` if the
     /// overlay was discarded. Responses must wait until that transaction is applied.
     var gate: UInt64? {

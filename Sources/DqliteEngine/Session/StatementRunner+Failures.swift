@@ -15,6 +15,10 @@ extension StatementRunner {
                 outcome: self.execution?.effects.hasCommitted ?? false ? .unknown : .notCommitted)
         }
         var error = EngineError(code: UInt64(code.value), message: self.message(of: code))
+        // With this code, clients repeat a local read on the leader, which may have the definition.
+        if code.primary == SQLITE_ERROR, self.connection?.lacksDefinition == true, !self.database.isLeading {
+            error.code = FailureCode.notLeader
+        }
         do throws(EngineError) {
             // SQLite can report a failed read as another error, such as a missing table.
             try self.database.checkDamage()

@@ -137,7 +137,7 @@ import Testing
     }
 
     /// The last part of a large transaction has the record.
-    @Test func followerWithOtherVersionRefusesLocalReadsAndWrites() async throws {
+    @Test func followerWithOtherVersionPassesOnReadsAndRefusesWrites() async throws {
         try await DqliteTestCluster.withDatabases {
             SampleDefinitions.configure(&$0.node, 1)
         } running: { _ in
@@ -158,8 +158,13 @@ import Testing
                 try await transaction.execute("INSERT INTO large VALUES (zeroblob(3000000))")
             }
             try await cluster.waitUntilEqual()
-            let error = await #expect(throws: DqliteError.self) { try await local("SELECT fold('aB')") }
-            #expect(error?.server?.message.contains("but node \(follower) at ") == true)
+            #expect(try await local("SELECT fold('aB')") == "ab")
+            let query: DqliteQuery = "SELECT name FROM collated WHERE name = 'ärger 7'"
+            var results = database.observe { try await $0.value(query, as: String.self) }.makeAsyncIterator()
+            #expect(try await results.next() == "Ärger 7")
+            var typos = database.observe { try await $0.value("SELECT flod(1)", as: Int.self) }.makeAsyncIterator()
+            let error = await #expect(throws: DqliteError.self) { try await typos.next() }
+            #expect(error?.code == .sqlite && error?.server?.message.hasPrefix("no such function: flod") == true)
             try await withTemporaryDirectoryAsync { try await database.node.backup(database: "test", to: $0 + "/copy") }
             while cluster.node(follower)?.status?.isServing != true {
                 try? await cluster.node(cluster.leader())?.transferLeadership(to: follower)
