@@ -90,7 +90,10 @@ struct Simulate: ParsableCommand {
         let parent = FileManager.default.isWritableFile(atPath: "/dev/shm") ? "/dev/shm" : "/tmp"
         var directory = "\(parent)/dqlite-seed-\(seed)"
         while mkdir(directory, 0o700) != 0 {
-            guard errno == EEXIST else { throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO) }
+            guard errno == EEXIST else {
+                throw TortureNode.Failure(
+                    description: "cannot create \(directory): \(String(cString: strerror(errno)))")
+            }
             printLine("warning: \(directory) exists, so this run may differ from others; remove that folder")
             directory += "+"
         }
