@@ -15,8 +15,9 @@ import Testing
     ) async throws {
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) {
             ($0.functions, $0.collations) = (functions, collations)
-        } _: { _, client in
-            try await body(client)
+        } _: { cluster, _ in
+            // The calls of this client have enough time on a busy machine.
+            try await cluster.withClient(body)
         }
     }
 
