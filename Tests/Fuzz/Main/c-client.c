@@ -70,6 +70,10 @@ void dqlc_stream_close(struct dqlc_stream *stream) {
     (void)stream;
 }
 
+void dqlc_stream_abandon(struct dqlc_stream *stream) {
+    (void)stream;
+}
+
 static void require(bool condition) {
     if (!condition) abort();
 }
