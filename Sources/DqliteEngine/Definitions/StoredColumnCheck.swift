@@ -28,7 +28,8 @@ struct StoredColumnCheck {
             // Without an affinity of its own, the result gets that of the column. Only a REAL column also rounds it.
             return StoredColumnCheck(
                 query: """
-                    SELECT 1 FROM main.\(table.quoted()) NOT INDEXED WHERE \(column) COLLATE BINARY IS NOT +\(expression)
+                    SELECT 1 FROM main.\(table.quoted()) NOT INDEXED
+                    WHERE \(column) COLLATE BINARY IS NOT +\(expression)
                     AND NOT (typeof(\(column)) = 'real' AND \(column) IS \(expression) + 0.0) LIMIT 1
                     """,
                 problem: "the column \(column) of the table \(table.quoted()) stores results of another version of "
