@@ -147,8 +147,11 @@ import Testing
         } else {
             try client.exec("DELETE FROM t WHERE rowid > 10; VACUUM")
             try client.exec("UPDATE t SET b = randomblob(3000)")
+            let database = client.session.database
             while engine.state.withLock({ $0.progress(of: DatabaseKey(Self.name))?.done }) ?? .zero <= beforeShrinking {
-                sched_yield()
+                // If an earlier checkpoint was running during these writes, the next one waits for the idle limit.
+                database.hastenCheckpoint()
+                database.settled.withLock { _ = database.settled.wait(atMost: .milliseconds(10)) }
             }
         }
         let content = try SnapshotContent(of: leader)
