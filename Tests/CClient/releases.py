@@ -14,7 +14,7 @@ from cluster import Cluster
 from run import CALM, TIME_LIMIT, expect, run, test_with_sanitizers
 
 
-def test_commands(command, node, answer_to_upgrade):
+def test_commands(command, node, upgrade_status, upgrade_text):
     print(f"{command} with nodes of {node}")
     with Cluster(node, *CALM) as cluster:
         members = f"--members={cluster.members}"
@@ -27,7 +27,8 @@ def test_commands(command, node, answer_to_upgrade):
         expect([member["version"] in version for member in status["members"]], [True] * 3)
         assert "1 database is intact and equal on 3 nodes" in run(command, "verify", members)
         upgrade = subprocess.run([command, "upgrade", members], capture_output=True, text=True, timeout=TIME_LIMIT)
-        assert answer_to_upgrade in upgrade.stdout + upgrade.stderr, upgrade
+        expect(upgrade.returncode, upgrade_status)
+        assert upgrade_text in (upgrade.stderr if upgrade_status else upgrade.stdout), upgrade
 
 
 def main():
@@ -38,8 +39,8 @@ def main():
         database = sqlite3.connect("shop.db")
         database.execute("CREATE TABLE t AS SELECT randomblob(1000000) AS a FROM (VALUES (1), (2), (3))")
         database.close()
-        test_commands(old, new, "The cluster has version")
-        test_commands(new, old, "supports only version 3; upgrade all nodes first")
+        test_commands(old, new, 0, "The cluster has version")
+        test_commands(new, old, 1, "supports only version 3; upgrade all nodes first")
         # These tests resolve writes, and await changes.
         os.environ["OLD_NODES"] = "yes"
         test_with_sanitizers(old)
