@@ -61,6 +61,35 @@ struct EngineMemoryTests {
         #expect(try reader.query("SELECT count(*) FROM t").rows == [[.integer(41)]])
     }
 
+    @Test("during a copy, writers wait at the limit, and only readers that are older than the copy fail")
+    func openCopyIsBounded() throws {
+        let engine = try self.engine()
+        let (older, younger, writer) = (try engine.session(), try engine.session(), try engine.session())
+        let (database, count) = (writer.session.database, "SELECT count(*) FROM t")
+        let insert = "INSERT INTO t VALUES (NULL, randomblob(100000))"
+        try older.exec("BEGIN")
+        #expect(try older.query(count).rows == [[.integer(1)]])
+        let sink = try engine.engine.withSnapshot(of: DatabaseKey("test")) { _ in
+            var sink = try writer.startExec(insert)
+            _ = try TestSession.result(of: sink)
+            try younger.exec("BEGIN")
+            #expect(try younger.query(count).rows == [[.integer(2)]])
+            // Write until several checkpoints in a row have held the writer, each of which could have ended a reader.
+            var attempts: Set<MonotonicInstant> = []
+            while attempts.count < 6 {
+                if sink.now.end != nil { (sink, attempts) = (try writer.startExec(insert), []) }
+                let checkpoint = database.state.withLock { $0.checkpoint }
+                if checkpoint.holdsWriters, let time = checkpoint.notBefore { attempts.insert(time) }
+                sched_yield()
+            }
+            #expect(database.pager.statistics.memory < Self.hardLimit + (1 << 20))
+            #expect(failure { try older.query(count) }?.code == 516)
+            #expect(try younger.query(count).rows == [[.integer(2)]])
+            return sink
+        }
+        _ = try TestSession.result(of: sink)
+    }
+
     @Test("checkpoints keep up with writers, and the log can remove its oldest entries")
     func checkpointsKeepUp() throws {
         let engine = try self.engine()

@@ -1,11 +1,13 @@
 internal import CReplicaPager
 internal import CSQLite
 package import DqliteRaft
+internal import Synchronization
 
 /// The committed pages of a database at one time. Checkpoints cannot pass that time while the snapshot exists.
 package final class PageSnapshot {
     private let handle: OpaquePointer
     private let database: Database
+    private let start: Instant
     /// An index up to which the snapshot has all entries, and after which it has none.
     package let index: LogIndex
     package let pageCount: UInt32
@@ -30,9 +32,17 @@ package final class PageSnapshot {
         self.pageCount = state.pages
         self.digest = state.digest
         self.isBlank = state.is_blank
+        self.start = database.parts.clock.now
+        database.state.withLock { $0.checkpoint.copyStarts.append(self.start) }
     }
 
-    deinit { rp_copy_end(self.handle) }
+    deinit {
+        rp_copy_end(self.handle)
+        self.database.state.withLock { state in
+            guard let position = state.checkpoint.copyStarts.firstIndex(of: self.start) else { return }
+            state.checkpoint.copyStarts.remove(at: position)
+        }
+    }
 
     /// The size in bytes.
     var size: Int { Int(self.pageCount) * Int(RP_PAGE_SIZE) }

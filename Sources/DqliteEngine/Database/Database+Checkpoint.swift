@@ -29,7 +29,7 @@ extension Database {
             }
             if isBlank, state.checkpoint.oldestUnsaved != nil { state.checkpoint.idleDeadline = now }
             let begins = state.checkpoint.begin(isDue: isDue, now: now)
-            if isAboveBound, state.checkpoint.isScheduled || self.isFarAboveBound(statistics) {
+            if isAboveBound, state.checkpoint.isScheduled || self.isFull(statistics, state.checkpoint) {
                 state.checkpoint.holdsWriters = true
                 if !state.checkpoint.isScheduled { return (false, now + Self.pause) }
             }
@@ -41,8 +41,9 @@ extension Database {
     }
 
     /// Returns `true` if there are so many pages in memory that writers must wait, even if no checkpoint can run.
-    private func isFarAboveBound(_ statistics: rp_statistics) -> Bool {
-        statistics.memory >= 2 * self.policy.hardMemoryLimit
+    /// They get some room while the engine ends the oldest reader. It cannot end a copy.
+    private func isFull(_ statistics: rp_statistics, _ checkpoint: CheckpointState) -> Bool {
+        statistics.memory >= (checkpoint.copyStarts.isEmpty ? 2 : 1) * self.policy.hardMemoryLimit
     }
 
     /// The usual pause after a checkpoint that made no progress.
@@ -107,7 +108,7 @@ extension Database {
         let alarm = self.state.withLock { state -> Instant? in
             state.checkpoint.isScheduled = false
             // After a failed sync there are no more checkpoints, so writers must not wait for one.
-            state.checkpoint.holdsWriters = self.isFarAboveBound(statistics) && !state.checkpoint.isBroken
+            state.checkpoint.holdsWriters = self.isFull(statistics, state.checkpoint) && !state.checkpoint.isBroken
             if state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken {
                 // No entry may follow, so come back for the frames that open snapshots keep.
                 state.checkpoint.idleDeadline = statistics.hasFrames ? now + Self.cleanupDelay : nil
@@ -209,11 +210,11 @@ extension Database {
     /// Closes the oldest snapshot, because it prevents pages from being copied into the file.
     private func closeOldestSnapshot(_ pages: Int) {
         let now = self.parts.clock.now
-        let sessions = self.state.withLock { Array($0.sessions.values) }
+        let (sessions, copyStart) = self.state.withLock { (Array($0.sessions.values), $0.checkpoint.copyStarts.min()) }
         let oldest = sessions.compactMap { session in session.snapshotStart.map { (session, $0) } }
             .min { $0.1 < $1.1 }
-        // A snapshot that was just opened is not the cause.
-        guard let (session, start) = oldest, start + Self.pause <= now else { return }
+        // A snapshot that was just opened is not the cause, and neither is one that is newer than a copy.
+        guard let (session, start) = oldest, start + Self.pause <= now, start <= copyStart ?? now else { return }
         self.parts.events(.snapshotClosed(database: self.name, pages: pages))
         session.abortTransaction(because: .snapshotTooOld(self.policy.hardMemoryLimit), includingAutocommit: true)
     }
