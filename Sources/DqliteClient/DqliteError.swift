@@ -175,8 +175,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     }
 
     /// The code, the result code, the outcome, and the source location, without SQL or data. If a constraint was
-    /// violated, or if a table or a column is missing or cannot be decoded, its name is included. So is a problem with
-    /// TLS or with permissions.
+    /// violated, a column cannot be decoded, or a table, a column, a function, a collation, or a module is missing, its
+    /// name is included. So is a problem with TLS or with permissions.
     public var description: String {
         var text = "DqliteError(\(self.code)"
         if let server = self.server {

@@ -22,7 +22,10 @@ extension DqliteError.ServerInfo {
         if message == FailureResponse.unknownRevision { return .unknownRevision }
         if isDenied, message.hasPrefix("not authorized: ") { return .notAuthorized }
         if isDenied, message.hasPrefix("the node requires TLS") { return .requiresTLS }
-        if message.hasPrefix("no such table: ") || message.hasPrefix("no such column: ") { return .missingName }
+        let kinds = ["table", "column", "function", "collation sequence", "module"]
+        if kinds.contains(where: { message.hasPrefix("no such \($0): ") }) || message.hasPrefix("unknown function: ") {
+            return .missingName
+        }
         return message.hasPrefix("foreign key mismatch") ? .foreignKeyMismatch : nil
     }
 }

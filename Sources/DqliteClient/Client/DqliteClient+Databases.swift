@@ -1,3 +1,4 @@
+import Logging
 import NIOCore
 
 /// Other databases of the same cluster, such as one for each tenant.
@@ -62,7 +63,8 @@ extension DqliteClient {
     ///
     /// The leader checks the file, and replicates it as one transaction. Clients see either the old content of the
     /// database or the new one. The call is not repeated if the leader fails. If the task is canceled when the
-    /// transaction is already being replicated, the call waits for its outcome.
+    /// transaction is already being replicated, the call waits for its outcome. If the leader lacks functions,
+    /// collations, or modules that the database needs, the client logs a warning with their names.
     ///
     /// - Parameters:
     ///   - name: The name of the database.
@@ -85,6 +87,12 @@ extension DqliteClient {
             throw error.at(file: file, line: line)
         }
         await self.noteChange()
+        // A client that may import need not have the right to see the status. The leader logs the same warning.
+        let database = try? await self.cluster.status().databases.first { $0.name == name }
+        guard let missing = database?.missingDefinitions, !missing.isEmpty else { return }
+        self.logger.warning(
+            "Imported a database without definitions that it needs; add them to the nodes, and run REINDEX",
+            metadata: ["dqlite.database": "\(name)", "dqlite.definitions": "\(missing.joined(separator: ", "))"])
     }
 
     /// Returns a client for another database that shares the connections of this one.

@@ -35,10 +35,9 @@ public struct DqliteFunction: Sendable {
         var count = 0
         for _ in repeat (each Argument).self { count += 1 }
         let scalar = Definition.Body.scalar(argumentCount: count, isDeterministic: isDeterministic) { call in
-            var arguments = Arguments(call)
-            do {
+            try Arguments.with(call) { arguments in
                 try call.finish(encoding: try body(repeat try arguments.next((each Argument).self)))
-            } catch is Arguments.Null {}
+            }
         }
         self.init(Definition(name, version: version, scalar))
     }
@@ -61,12 +60,11 @@ public struct DqliteFunction: Sendable {
         let aggregate = Definition.Body.aggregate(argumentCount: count) {
             var state = initial
             return Definition.Accumulator { call in
-                var arguments = Arguments(call)
-                do {
+                try Arguments.with(call) { arguments in
                     try step(&state, repeat try arguments.next((each Argument).self))
-                } catch is Arguments.Null {}
+                }
             } finish: { call in
-                try call.finish(encoding: try result(state))
+                try Arguments.with(call) { _ in try call.finish(encoding: try result(state)) }
             }
         }
         return DqliteFunction(Definition(name, version: version, aggregate))
@@ -76,7 +74,7 @@ public struct DqliteFunction: Sendable {
 /// Decodes the arguments of a call in order.
 private struct Arguments {
     /// An argument is NULL, but its type is not optional.
-    struct Null: Error {}
+    private struct Null: Error {}
 
     private static let columns = DqliteColumns(names: ["argument"])
     private static let noBytes = RowMemory(columns: Self.columns, part: ByteBuffer(), encoding: .protobuf)
@@ -84,7 +82,16 @@ private struct Arguments {
     private let call: Definition.Call
     private var count = 0
 
-    init(_ call: Definition.Call) { self.call = call }
+    /// Runs the application's code for a call. It ends without a result at a NULL that its type cannot represent.
+    static func with(_ call: Definition.Call, _ body: (inout Arguments) throws -> Void) throws {
+        var arguments = Arguments(call: call)
+        do {
+            try body(&arguments)
+        } catch is Null {
+        } catch {
+            throw error.localizedText.map(CallError.init) ?? error
+        }
+    }
 
     mutating func next<Argument: DqliteDecodable>(_: Argument.Type) throws -> Argument {
         var memory = Self.noBytes

@@ -30,6 +30,11 @@ enum SampleDefinitions {
         configuration.collations = version.map { [Self.sorted($0)] } ?? []
     }
 
+    /// Runs `body` with a single node that has one version of everything, or nothing.
+    static func withNode(version: Int? = 1, _ body: (DqliteTestCluster) async throws -> Void) async throws {
+        try await DqliteTestCluster.with(nodes: 1, configure: { Self.configure(&$0, version) }, body)
+    }
+
     /// Each of the three tables has 200 rows, and an index that needs the function, the collation, or neither.
     static let schema = """
         CREATE TABLE folded (name TEXT);
@@ -48,11 +53,12 @@ extension DqliteTestCluster {
 
     /// Runs `body` with a new client, which knows the current addresses.
     func withClient<Value: Sendable>(
-        of database: String = "test", _ body: (DqliteClient) async throws -> Value
+        of database: String = "test", logger: Logger = DqliteTestCluster.quiet,
+        _ body: (DqliteClient) async throws -> Value
     ) async throws -> Value {
         var configuration = DqliteClientConfiguration(seeds: self.addresses, database: database)
         configuration.callTimeout = .seconds(60)
-        return try await DqliteClient.withClient(configuration: configuration, logger: Self.quiet) {
+        return try await DqliteClient.withClient(configuration: configuration, logger: logger) {
             try await body($0)
         }
     }

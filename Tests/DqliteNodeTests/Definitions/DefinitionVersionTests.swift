@@ -4,6 +4,8 @@ import DqliteLog
 import DqliteRaft
 import DqliteTesting
 import Foundation
+import Logging
+import Synchronization
 import TestSupport
 import Testing
 
@@ -14,10 +16,6 @@ import Testing
     private static let duplicates = [
         "INSERT INTO folded VALUES ('äRGER 17')", "INSERT INTO collated VALUES ('äRGER 17')",
     ]
-
-    private func withNode(version: Int? = 1, _ body: (DqliteTestCluster) async throws -> Void) async throws {
-        try await DqliteTestCluster.with(nodes: 1, configure: { SampleDefinitions.configure(&$0, version) }, body)
-    }
 
     /// Checks that the indexes find all rows, and reject duplicates.
     private func expectIntact(_ client: DqliteClient) async throws {
@@ -46,7 +44,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func otherVersionIsRefusedUntilReindex(afterKill: Bool) async throws {
-        try await self.withNode { cluster in
+        try await SampleDefinitions.withNode { cluster in
             try await cluster.withClient { client throws in
                 #expect(try await client.failure(of: SampleDefinitions.schema) == "")
             }
@@ -77,7 +75,7 @@ import Testing
     }
 
     @Test func failedReindexKeepsTheVersion() async throws {
-        try await self.withNode { cluster in
+        try await SampleDefinitions.withNode { cluster in
             // Only version 2 makes "SS" of both.
             let sql = SampleDefinitions.schema + "; INSERT INTO folded VALUES ('ß'), ('ss')"
             try await cluster.withClient { client throws in #expect(try await client.failure(of: sql) == "") }
@@ -92,7 +90,7 @@ import Testing
     }
 
     @Test func recordFollowsCommittedSchema() async throws {
-        try await self.withNode { cluster in
+        try await SampleDefinitions.withNode { cluster in
             let index = "CREATE INDEX folded_name ON folded (fold(name))"
             for name in ["dropped", "deleted", "kept", "viewed", "unused"] {
                 try await cluster.withClient(of: name) { client in
@@ -173,11 +171,28 @@ import Testing
         }
     }
 
+    @Test func clientLogsWhatAnImportLacks() async throws {
+        try await withTemporaryDirectoryAsync { folder in
+            let (file, log) = (folder + "/app.db", RecordedLog())
+            #expect(try PlainDefinitions(path: file).run(SampleDefinitions.schema).failure == "")
+            func names() -> [String] {
+                log.events.withLock { $0.compactMap { $0.metadata["dqlite.definitions"]?.description } }
+            }
+            try await SampleDefinitions.withNode(version: nil) { cluster in
+                try await cluster.withClient(logger: Logger(label: "test") { _ in log }) { client in
+                    // The client waits only 2 seconds for a status, which this node can miss beside busy tests.
+                    for _ in 0..<60 where names().isEmpty { try await client.replace("test", with: file) }
+                }
+            }
+            #expect(names() == ["the collation sorted, the function fold"])
+        }
+    }
+
     @Test func importNamesWhatIsMissingAndChecksTheRest() async throws {
         try await withTemporaryDirectoryAsync { folder in
             let file = folder + "/app.db"
             #expect(try PlainDefinitions(path: file).run(SampleDefinitions.schema).failure == "")
-            try await self.withNode(version: nil) { cluster in
+            try await SampleDefinitions.withNode(version: nil) { cluster in
                 let members = cluster.addresses[0].description
                 // The command waits only 2 seconds for a status, which this node can miss beside busy tests.
                 var errors = ""
@@ -216,7 +231,7 @@ import Testing
             let schema = "CREATE TABLE t (a, b); CREATE INDEX i ON t (fold(a)); INSERT INTO t VALUES ('a', 'b')"
             let plain = try PlainDefinitions(path: folder + "/app.db")
             #expect(plain.run(schema + "; CREATE INDEX k ON t (b COLLATE sorted)").failure == "")
-            try await self.withNode { cluster in
+            try await SampleDefinitions.withNode { cluster in
                 try await cluster.restart(1, version: 2) { $0.collations = [] }
                 try await cluster.withClient { client in
                     #expect(try await client.failure(of: schema) == "")

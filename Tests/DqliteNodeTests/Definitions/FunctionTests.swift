@@ -9,6 +9,7 @@ import Testing
 /// Functions and collations that are written in Swift.
 @Suite(.timeLimit(.minutes(2))) struct FunctionTests {
     private struct Refusal: Error, CustomStringConvertible { var description: String { "not today" } }
+    private struct Excuse: LocalizedError { var errorDescription: String? { "maybe later" } }
 
     private func withClient(
         _ functions: [DqliteFunction], _ collations: [DqliteCollation] = [], _ body: (DqliteClient) async throws -> Void
@@ -30,6 +31,7 @@ import Testing
             DqliteFunction("small") { (number: Int8) in number > 0 },
             DqliteFunction("huge") { UInt64.max },
             DqliteFunction("fail") { (number: Int) -> Int in if number > 2 { throw Refusal() } else { number } },
+            DqliteFunction("excuse") { () -> Int in throw Excuse() },
             SampleDefinitions.squares,
         ]) { client in
             for (expression, expected) in [
@@ -45,7 +47,7 @@ import Testing
                 "small(300)": "small: argument 1 is INTEGER, but not a valid Int8", "huge()": "huge: the result: 1844",
                 "join2('a', CAST(x'ff' AS TEXT))": "join2: argument 2 is TEXT, but not a valid",
                 "squares('a')": "squares: argument 1 is TEXT", "half()": "wrong number of arguments",
-                "other()": "no such function: other; node 1 at ",
+                "other()": "no such function: other; node 1 at ", "excuse()": "excuse: maybe later",
                 "load_extension('x')": "load_extension is not allowed",
             ] {
                 let failure = try await client.failure(of: "SELECT " + expression)
@@ -81,6 +83,17 @@ import Testing
                 _ = try await database.execute(batch)
             }
             #expect(counts == [0, 1])
+        }
+    }
+
+    @Test(arguments: [
+        "SELECT absent(1)", "SELECT 'a' < 'b' COLLATE absent", "CREATE VIRTUAL TABLE t USING absent",
+        "CREATE TABLE t (a CHECK (absent(a)))",
+    ])
+    func descriptionOfErrorNamesWhatIsMissing(_ sql: String) async throws {
+        try await self.withClient([]) { client in
+            let error = await #expect(throws: DqliteError.self) { try await client.texts(sql) }
+            #expect(error?.description.contains(": absent") == true, "\(error as Any)")
         }
     }
 

@@ -21,16 +21,12 @@ import Testing
     private static let problem =
         #"the column "k,ey" of the table "per son" stores results of another version of the function fold"#
 
-    private func withNode(version: Int?, _ body: (DqliteTestCluster) async throws -> Void) async throws {
-        try await DqliteTestCluster.with(nodes: 1, configure: { SampleDefinitions.configure(&$0, version) }, body)
-    }
-
     @Test func importRejectsValuesOfAnotherVersion() async throws {
         try await withTemporaryDirectoryAsync { folder in
             let (person, numbers) = (folder + "/person.db", folder + "/numbers.db")
             #expect(try PlainDefinitions(path: person).run(Self.person).failure == "")
             #expect(try PlainDefinitions(path: numbers).run(Self.numbers).failure == "")
-            try await self.withNode(version: 2) { cluster in
+            try await SampleDefinitions.withNode(version: 2) { cluster in
                 try await cluster.withClient { client in
                     let error = await #expect(throws: DqliteError.self) {
                         try await client.replace("test", with: person)
@@ -46,7 +42,7 @@ import Testing
     }
 
     @Test func reindexRefusesValuesOfAnotherVersion() async throws {
-        try await self.withNode(version: 1) { cluster in
+        try await SampleDefinitions.withNode(version: 1) { cluster in
             try await cluster.withClient { client throws in
                 #expect(try await client.failure(of: Self.numbers + ";" + Self.person) == "")
             }
