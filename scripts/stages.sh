@@ -3,15 +3,25 @@
 
 minutes_and_seconds() { echo "$(($1 / 60)) min $(($1 % 60)) s"; }
 
-stage() { # NAME COMMAND...: ends the script if the command fails
+failed_stages=
+
+stage() { # NAME COMMAND...: if the command fails, ends the script, or with KEEP_GOING=yes, lets end_stages fail
     local name=$1 start=$SECONDS
     shift
     echo "=== $name"
-    if ! "$@"; then
+    if "$@"; then
+        echo "=== $name: $(minutes_and_seconds $((SECONDS - start)))"
+    else
         echo "=== $name FAILED after $(minutes_and_seconds $((SECONDS - start)))"
-        exit 1
+        [ "${KEEP_GOING:-no}" = yes ] || exit 1
+        failed_stages+="; $name"
     fi
-    echo "=== $name: $(minutes_and_seconds $((SECONDS - start)))"
 }
 
-end_stages() { echo "=== all: $(minutes_and_seconds $SECONDS)"; }
+end_stages() {
+    echo "=== all: $(minutes_and_seconds $SECONDS)"
+    if [ -n "$failed_stages" ]; then
+        echo "=== FAILED: ${failed_stages#; }"
+        exit 1
+    fi
+}
