@@ -64,6 +64,16 @@ func withNode(
     }
 }
 
+/// Keeps NIO's receive buffers on their event loop. NIO reuses one when its count of references shows that other
+/// threads have dropped it. The thread sanitizer does not see that count, and would report a race.
+private final class CopyingHandler: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        context.fireChannelRead(NIOAny(ByteBuffer(bytes: self.unwrapInboundIn(data).readableBytesView)))
+    }
+}
+
 /// A client connection that sends and receives individual messages.
 final class TestConnection {
     private var inbound: NIOAsyncChannelInboundStream<ByteBuffer>.AsyncIterator
@@ -93,6 +103,7 @@ final class TestConnection {
             .connect(host: address.host!, port: address.port!) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try initializer(channel)
+                    try channel.pipeline.syncOperations.addHandler(CopyingHandler())
                     return try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
                 }
             }
