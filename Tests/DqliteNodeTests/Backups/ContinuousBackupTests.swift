@@ -116,7 +116,7 @@ struct ContinuousBackupTests {
                     try await cluster.start(UInt64(id))
                     try await cluster.waitUntilEqual()
                     // The node knows no change from before its start.
-                    try await cluster.node(try await cluster.leader())?.transferLeadership(to: UInt64(id))
+                    try await cluster.makeLeader(UInt64(id))
                     try await cluster.waitForBackup()
                 }
                 try await client.write(7...7)

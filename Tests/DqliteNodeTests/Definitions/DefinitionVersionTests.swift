@@ -164,9 +164,7 @@ import Testing
             let error = await #expect(throws: DqliteError.self) { try await typos.next() }
             #expect(error?.code == .sqlite && error?.server?.message.hasPrefix("no such function: flod") == true)
             try await withTemporaryDirectoryAsync { try await database.node.backup(database: "test", to: $0 + "/copy") }
-            while cluster.node(follower)?.status?.isServing != true {
-                try? await cluster.node(cluster.leader())?.transferLeadership(to: follower)
-            }
+            try await cluster.makeLeader(follower)
             try await cluster.withClient { try await self.expectRefusal($0) { "depends on version 1 of \($0), but" } }
         }
     }

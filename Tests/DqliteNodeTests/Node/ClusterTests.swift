@@ -77,12 +77,7 @@ import Testing
         try await DqliteTestCluster.with(configure: configure) { cluster in
             // New connections arrive on the event loops for clients, which are blocked below. Let each node lead once
             // before that, so that all nodes are already connected to each other.
-            for id in UInt64(1)...3 {
-                let leader = try await cluster.leader()
-                if leader == id { continue }
-                try await #require(cluster.node(leader)).transferLeadership(to: id)
-                _ = try await cluster.leader(except: leader)
-            }
+            for id in UInt64(1)...3 { try await cluster.makeLeader(id) }
             let old = try await cluster.leader()
             let end = DispatchSemaphore(value: 0)
             clients.next().execute { end.wait() }

@@ -78,12 +78,7 @@ struct RepairCluster {
         }
     }
 
-    func makeLeader(_ id: UInt64) async throws {
-        while self.nodes.node(id)?.status?.isServing != true {
-            try? await self.nodes.node(self.nodes.leader())?.transferLeadership(to: id)
-            try await Task.sleep(for: .milliseconds(10))
-        }
-    }
+    func makeLeader(_ id: UInt64) async throws { try await self.nodes.makeLeader(id) }
 
     func wait(until condition: () throws -> Bool) async throws {
         while try !condition() { try await Task.sleep(for: .milliseconds(10)) }
