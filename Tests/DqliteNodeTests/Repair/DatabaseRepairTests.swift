@@ -132,7 +132,10 @@ import Testing
             try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1501")
             try await cluster.run("UPDATE t SET v = 'paid' WHERE id = 1501", on: "other")
             try await cluster.nodes.waitUntilEqual()
+            // A request for its copy would make a node save that write, unless it has already found its own damage.
+            for id: UInt64 in 1...3 { cluster.nodes.disconnect(id) }
             try await Self.damageAllCopies(of: ["test", "other"], in: cluster)
+            for id: UInt64 in 1...3 { cluster.nodes.reconnect(id) }
             try await Self.fillLog(of: cluster)
             for id: UInt64 in 1...3 {
                 let log = try #require(cluster.nodes.node(id)?.member.withLock { $0 }).log
