@@ -183,7 +183,7 @@ private func withRelay(
 ) async throws {
     typealias Connection = NIOAsyncChannel<ByteBuffer, ByteBuffer>
     let wrap: @Sendable (any Channel) -> EventLoopFuture<Connection> = { channel in
-        channel.eventLoop.makeCompletedFuture { try Connection(wrappingChannelSynchronously: channel) }
+        channel.eventLoop.makeCompletedFuture { try Connection(copyingFrom: channel) }
     }
     @Sendable func relay(_ client: Connection) async throws {
         try await client.executeThenClose { requests, toClient in

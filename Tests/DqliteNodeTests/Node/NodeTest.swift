@@ -74,6 +74,14 @@ private final class CopyingHandler: ChannelInboundHandler {
     }
 }
 
+extension NIOAsyncChannel<ByteBuffer, ByteBuffer> {
+    /// Wraps a channel whose bytes a task reads. Call this on the event loop.
+    init(copyingFrom channel: any Channel) throws {
+        try channel.pipeline.syncOperations.addHandler(CopyingHandler())
+        try self.init(wrappingChannelSynchronously: channel)
+    }
+}
+
 /// A client connection that sends and receives individual messages.
 final class TestConnection {
     private var inbound: NIOAsyncChannelInboundStream<ByteBuffer>.AsyncIterator
@@ -103,8 +111,7 @@ final class TestConnection {
             .connect(host: address.host!, port: address.port!) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try initializer(channel)
-                    try channel.pipeline.syncOperations.addHandler(CopyingHandler())
-                    return try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
+                    return try NIOAsyncChannel(copyingFrom: channel)
                 }
             }
         return try await channel.executeThenClose { inbound, outbound in
