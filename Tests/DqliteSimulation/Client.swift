@@ -41,6 +41,7 @@ final class Client {
                 if self.cluster.hosts[other].lastingFault != .frozen { target = other }
             }
         }
+        if self.cluster.directsClients, let leader = self.cluster.leader { target = leader.index }
         let id = transaction.id
         self.pending = id
         self.cluster.history.invoke(transaction, reading, at: self.cluster.now)

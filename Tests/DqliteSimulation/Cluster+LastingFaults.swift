@@ -28,11 +28,10 @@ extension Cluster {
         self.run(until: self.now + .seconds(6))
         let (start, before) = (self.now, self.checks.counts["transactions", default: 0])
         while !self.checks.hasViolation, self.checks.counts["transactions", default: 0] < before + 5 {
-            if self.now - start > self.plan.convergence * 2 {
+            if !self.serveClients(since: start, limit: self.plan.convergence * 2) {
                 let faults = victims.map { "node \($0.id) is \($0.lastingFault.map { "\($0)" } ?? "")" }
                 self.checks.report("a healthy majority commits no writes while \(faults.joined(separator: " and "))")
             }
-            self.run(until: self.now + .milliseconds(200))
         }
         guard !self.checks.hasViolation else { return }
         for host in victims {

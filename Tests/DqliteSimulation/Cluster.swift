@@ -34,6 +34,8 @@ final class Cluster: @unchecked Sendable {
     /// Whether the simulation injects faults.
     private(set) var injectsFaults = true
     var areClientsActive = true
+    /// Whether clients send all requests to the leader, instead of searching for it.
+    private(set) var directsClients = false
     /// Receives a description of each event.
     private let tracer: ((String) -> Void)?
 
@@ -212,6 +214,17 @@ final class Cluster: @unchecked Sendable {
     func resumeClients() {
         self.areClientsActive = true
         for client in self.clients { client.think() }
+    }
+
+    /// Runs a moment of a wait for responses. After half of its limit, clients are told the leader, because a slow one
+    /// can miss it by chance for longer than that.
+    ///
+    /// - Returns: `false` if the wait has exceeded its limit.
+    func serveClients(since start: VirtualTime, limit: VirtualTime) -> Bool {
+        self.directsClients = (self.now - start) * 2 > limit
+        defer { self.directsClients = false }
+        self.run(until: self.now + .milliseconds(200))
+        return self.now - start <= limit
     }
 
     var areClientsIdle: Bool { self.clients.allSatisfy(\.isIdle) && self.tenants.allSatisfy(\.isIdle) }

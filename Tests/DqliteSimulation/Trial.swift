@@ -85,13 +85,13 @@ package struct Trial {
         let before = cluster.checks.counts["requests committed", default: 0]
         cluster.stopFaults()
         while true {
-            cluster.run(until: cluster.now + .milliseconds(200))
+            let hasTime = cluster.serveClients(since: start, limit: cluster.plan.convergence)
             if cluster.checks.hasViolation { return }
             let served = cluster.checks.counts["requests committed", default: 0] - before
             if served > 20, cluster.now - start > .seconds(1) { cluster.areClientsActive = false }
             let problem = cluster.areClientsActive ? "clients get no responses" : self.difference
             guard let problem else { break }
-            if cluster.now - start > cluster.plan.convergence {
+            if !hasTime {
                 return cluster.checks.report(
                     "the cluster has not recovered \(cluster.plan.convergence) s after all faults stopped: \(problem)")
             }

@@ -174,6 +174,21 @@ import Testing
         #expect(result.violation == nil)
     }
 
+    /// Nor must a slow client that guesses the leader among many nodes.
+    @Test(arguments: [false, true]) func clusterRecoversAlthoughClientsWereUnlucky(hasLastingFault: Bool) async {
+        let result = await onOwnThread {
+            var plan = Plan()
+            (plan.clients, plan.extraNodes, plan.reads) = (1, 12, 7)
+            plan.duration = .seconds(1)
+            plan.changeInterval = nil
+            plan.hasLastingFault = hasLastingFault
+            plan.thinkTime = .milliseconds(500)...(.milliseconds(600))
+            var trial = Trial(seed: 1, plan: plan)
+            return trial.run()
+        }
+        #expect(result.violation == nil)
+    }
+
     static let seedWithConnections: UInt64 = (1...).first { Plan(seed: $0).usesConnections } ?? 1
 
     /// A failed run can be repeated only if its seed always produces the same run.
