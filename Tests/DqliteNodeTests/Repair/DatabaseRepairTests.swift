@@ -323,6 +323,8 @@ import Testing
                 try await cluster.verify()
                 try await cluster.wait { cluster.logged("Repaired a database").count == 2 }
                 #expect(try Data(contentsOf: file) == before)
+                // If the node has ended the read, this error says why.
+                try await reader.execute("COMMIT")
             }
             try await cluster.waitUntilHealthy()
             try await cluster.stop(2)

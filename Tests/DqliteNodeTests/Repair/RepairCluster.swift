@@ -36,6 +36,8 @@ struct RepairCluster {
             configuration.storage.checkpointIdleLimit = .milliseconds(10)
             configuration.storage.logSegmentSize = 1 << 20
             configuration.storage.maximumLogSize = 128 << 20
+            // Tests keep a transaction open during a repair, which takes long under the thread sanitizer.
+            configuration.storage.transactionIdleLimit = .seconds(600)
             configuration.newestVersion = version
             root.withLock { $0 = (configuration.dataDirectory as NSString).deletingLastPathComponent }
         } _: { nodes in
