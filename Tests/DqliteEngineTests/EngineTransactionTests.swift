@@ -188,6 +188,24 @@ struct EngineTransactionTests {
         try session.exec("BEGIN; INSERT INTO t VALUES (1); COMMIT")
     }
 
+    @Test(
+        "a request that is stopped before its statement runs says once whether its transaction has ended",
+        arguments: [false, true])
+    func stoppedRequestDescribesTransaction(isHandover: Bool) throws {
+        let time = ManualTime()
+        let engine = try TestEngine { $0.time = { time.now } }
+        defer { engine.engine.abandon() }
+        let session = try engine.steppedSession()
+        try session.exec("CREATE TABLE t (a); BEGIN IMMEDIATE; INSERT INTO t VALUES (1)")
+        // This request waits for a thread, because nothing runs the jobs of the engine.
+        let response = try TestSession(session.session, .dqlite).startExec("DELETE FROM t")
+        if isHandover { engine.engine.beginPause() } else { session.session.interrupt() }
+        engine.runJobs()
+        let error = try #require(failure { try TestSession.result(of: response) })
+        #expect(error.message.ranges(of: "rolled back").count == (isHandover ? 1 : 0), "\(error.message)")
+        #expect(try session.query("SELECT a FROM t").rows == (isHandover ? [] : [[.integer(1)]]))
+    }
+
     @Test("VACUUM, ANALYZE, REINDEX, and PRAGMA optimize work")
     func maintenance() throws {
         let engine = try TestEngine()

@@ -94,16 +94,18 @@ extension StatementRunner {
         guard let execution = self.execution else { return error }
         if execution.effects.hasCommitted { error.outcome = .committed }
         error.awaitedWriteLock = self.isLockedOut(execution)
-        let isInAutocommit = self.connection?.isInAutocommit ?? true
         guard execution.run.hasEnded, let ended = execution.run.statement else {
-            if execution.wasInTransaction, isInAutocommit { error.message += "; the transaction was rolled back" }
+            // A reason that ends the transaction has its own message.
+            if execution.wasInTransaction, !self.isInTransaction, !reason.endsTransaction {
+                error.message += "; the transaction was rolled back"
+            }
             return error
         }
         // The statement had finished, and only the end of its result was not sent.
         if execution.effects.hasCommitted {
             error.code = FailureCode.interrupted
             error.message += "; the statement had finished and is committed"
-        } else if ended.traits.contains(.writes), !isInAutocommit, !self.rollsBack(reason) {
+        } else if ended.traits.contains(.writes), self.isInTransaction, !self.rollsBack(reason) {
             // The outcome depends on the transaction.
             error.outcome = .unspecified
             error.message += "; the statement had finished, and its changes are part of the transaction"

@@ -56,6 +56,11 @@ final class TestEngine: Sendable {
                 database: database, encoding: encoding, isStateless: isStateless, connection: connection), encoding)
     }
 
+    /// Returns a session of an engine without threads. Each of its requests runs the engine's jobs.
+    func steppedSession() throws -> TestSession {
+        TestSession(try self.session().session, .dqlite, steppedEngine: self)
+    }
+
     /// Runs the waiting jobs of an engine without threads.
     func runJobs() {
         while let job = self.engine.takeJob(.readers) ?? self.engine.takeJob(.lanes) { job() }
