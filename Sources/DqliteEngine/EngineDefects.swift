@@ -31,7 +31,7 @@
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.
     ///
-    /// @unchecked: tests use it from one lane.
+    /// @unchecked: only engines without threads have this defect.
     struct SharedWriter: @unchecked Sendable {
         var connection: Connection?
     }

@@ -39,21 +39,24 @@ struct EngineCommitTests {
 
     @Test("transactions share the next batch while one batch is in flight")
     func transactionsShareBatches() throws {
-        let engine = try self.engine()
+        let time = ManualTime()
+        let engine = try TestEngine { $0.time = { time.now } }
+        defer { engine.engine.abandon() }
+        let reader = try engine.steppedSession()
+        try reader.exec("CREATE TABLE t (a UNIQUE)")
+        engine.log.change { $0.commitsImmediately = false }
         let before = engine.log.now.entries.count
-        let sessions = try (0..<20).map { _ in try engine.session() }
-        let sinks = try sessions.enumerated().map { try $1.startExec("INSERT INTO t VALUES (\($0 + 1))") }
-        let reader = try engine.session()
-        try reader.exec("BEGIN")
-        // This query runs on the overlay, so its response waits until everything that the query sees is committed.
-        let last = try reader.startQuery("SELECT count(*) FROM t")
-        engine.log.change { $0.commitsImmediately = true }
-        engine.log.commit()
-        for sink in sinks { _ = try TestSession.result(of: sink) }
-        _ = last.waitForEnd()
-        #expect(engine.log.now.entries.count - before < 20)
-        try reader.exec("ROLLBACK")
-        #expect(try reader.query("SELECT count(*) FROM t").rows == [[.integer(21)]])
+        let sinks = try (0..<20).map { number in
+            defer { engine.runJobs() }
+            return try engine.session().startExec("INSERT INTO t VALUES (\(number))")
+        }
+        for committed in [1, 20] {
+            engine.log.commit(1)
+            engine.runJobs()
+            #expect(sinks.count { $0.now.end != nil } == committed)
+        }
+        #expect(engine.log.now.entries.count - before == 2)
+        #expect(try reader.query("SELECT count(*) FROM t").rows == [[.integer(20)]])
     }
 
     @Test("writes fail while the disk is full, and reads continue")

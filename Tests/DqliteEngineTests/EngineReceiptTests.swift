@@ -208,6 +208,8 @@ import Testing
         let engine = try TestEngine()
         let session = try engine.session()
         try session.exec(Self.schema + "; BEGIN IMMEDIATE; INSERT INTO t (a) VALUES (1)")
+        // The engine notes the transaction only after the response.
+        session.waitUntilIdle()
         let isQuiet = Promise<Bool>()
         #expect(startThread { isQuiet.fulfil(engine.engine.pause(atMost: .seconds(100))) })
         while !session.session.database.state.withLock({ $0.isPaused }) {}

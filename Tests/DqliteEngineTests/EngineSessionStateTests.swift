@@ -1,4 +1,5 @@
 import DqliteProtocol
+import Synchronization
 import Testing
 
 @testable import DqliteEngine
@@ -35,8 +36,17 @@ struct EngineSessionStateTests {
     /// default calls `last_insert_rowid()`. SQLite's authorizer does not report such calls, so each session needs its
     /// own write connection.
     private func rowIDsSeen(_ configure: (inout EngineConfiguration) -> Void = { _ in }) throws -> [[Value]] {
-        let engine = try TestEngine(configure)
-        let (one, two) = (try engine.session(), try engine.session())
+        // The engine has no threads, because two of them would corrupt a connection that sessions share.
+        let time = ManualTime()
+        let engine = try TestEngine {
+            configure(&$0)
+            $0.time = { time.now }
+        }
+        defer { engine.engine.abandon() }
+        let (one, two) = (try engine.steppedSession(), try engine.steppedSession())
+        #if PlantedDefects
+            defer { one.session.database.sharedWriter.withLock { $0.connection = nil } }
+        #endif
         try one.exec("CREATE TABLE t (a INTEGER PRIMARY KEY, who, previous DEFAULT (last_insert_rowid()))")
         try one.exec("INSERT INTO t (a, who) VALUES (10, 1)")
         try two.exec("INSERT INTO t (a, who) VALUES (20, 2)")
