@@ -28,7 +28,7 @@ final class Listener: Sendable {
     }
 
     /// Binds the socket without accepting connections yet. The node must know the port before it starts.
-    func bind(to address: SocketAddress) async throws -> any Channel {
+    func bind(to address: SocketAddress) async throws -> ListeningSocket {
         let group = self.configuration.eventLoops
         let limit = self.configuration.limits.pendingBytesPerConnection
         do {
@@ -46,7 +46,7 @@ final class Listener: Sendable {
             let bound =
                 try self.configuration.listeningSocket.map { configured.withBoundSocket(try Self.duplicate($0)) }
                 ?? configured.bind(to: address)
-            return
+            let channel =
                 try await bound
                 .flatMapThrowing { [connections] channel in
                     // Only handlers behind NIO's own handler receive its errors.
@@ -54,6 +54,7 @@ final class Listener: Sendable {
                     return channel
                 }
                 .get()
+            return await ListeningSocket(channel, isBorrowed: self.configuration.listeningSocket != nil)
         } catch {
             throw DqliteNodeError(.address, "cannot listen on \(self.configuration.address): \(Self.reason(error))")
         }

@@ -109,10 +109,21 @@ public final class DqliteNode: Service {
                     "databases": "\(self.configuration.limits.databases)",
                 ])
         }
-        var place = Place(address: try await self.resolvedAddress())
+        let address = try await self.resolvedAddress()
         // Probes get responses while the node recovers its databases or waits for a repair.
         let http = try await HTTPServer.start(for: self, tasks: tasks)
-        defer { http?.stop() }
+        do {
+            try await self.serve(at: address)
+        } catch {
+            await http?.stop()
+            throw error
+        }
+        await http?.stop()
+    }
+
+    /// Runs one member after another, until the service ends or the node has to stop.
+    private func serve(at address: SocketAddress) async throws {
+        var place = Place(address: address)
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
         // After damage, the node starts again with an empty directory.
         while true {
@@ -176,7 +187,8 @@ public final class DqliteNode: Service {
         let connections = Connections(limits: self.configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: self.configuration, logger: self.logger, connections: connections)
         // Bind first, because other nodes need an address with the actual port. Connections are accepted later.
-        let channel = try await listener.bind(to: socketAddress)
+        let socket = try await listener.bind(to: socketAddress)
+        let channel = socket.channel
         do {
             let (bound, advertised) = try self.addresses(of: channel)
             var node = Greeter.Node(
@@ -216,7 +228,7 @@ public final class DqliteNode: Service {
                 if member.state.current.failure == nil { await self.stepDown(member) }
                 self.member.withLock { $0 = nil }
                 self.clients.withLock { $0 = nil }
-                await self.shutDown(channel, connections)
+                await self.shutDown(socket, connections)
                 if member.state.current.failure == nil { await member.storeChanges(within: .seconds(5)) }
             }
             await Self.end(member)
@@ -228,7 +240,7 @@ public final class DqliteNode: Service {
         } catch {
             self.member.withLock { $0 = nil }
             self.clients.withLock { $0 = nil }
-            try? await channel.close()
+            await socket.close()
             throw error
         }
     }
@@ -344,10 +356,10 @@ public final class DqliteNode: Service {
         return (.hostname(ipAddress, port: port), advertised.description)
     }
 
-    private func shutDown(_ listener: any Channel, _ connections: Connections) async {
-        let loop = listener.eventLoop
+    private func shutDown(_ socket: ListeningSocket, _ connections: Connections) async {
+        let loop = socket.channel.eventLoop
         let limit = TimeAmount(self.configuration.timeouts.shutdown)
-        listener.close(promise: nil)
+        await socket.close()
         connections.shutDown(.drain)
         // Interrupted requests end quickly. A connection stays open only if its client does not read, so close it after
         // another second.

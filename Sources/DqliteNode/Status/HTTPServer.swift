@@ -16,7 +16,7 @@ final class HTTPServer: Sendable {
     private let node: DqliteNode
     private let tasks: TaskOwner
     /// The listening socket, and the open connections with the oldest first.
-    private let channels = Mutex<(listener: (any Channel)?, open: [any Channel])>((nil, []))
+    private let channels = Mutex<(listener: ListeningSocket?, open: [any Channel])>((nil, []))
 
     private init(node: DqliteNode, tasks: TaskOwner) { (self.node, self.tasks) = (node, tasks) }
 
@@ -36,7 +36,8 @@ final class HTTPServer: Sendable {
                     channel.eventLoop.makeCompletedFuture { try server.accept(channel) }
                 }
                 .bind(to: resolved).get()
-            server.channels.withLock { $0.listener = listener }
+            let socket = await ListeningSocket(listener)
+            server.channels.withLock { $0.listener = socket }
             let bound = DqliteAddress.hostname(host, port: listener.localAddress?.port ?? port)
             node.logger.log(
                 level: port == 0 ? .notice : .info, "Serving HTTP", metadata: ["server.address": "\(bound)"])
@@ -46,9 +47,9 @@ final class HTTPServer: Sendable {
         }
     }
 
-    func stop() {
-        let all = self.channels.withLock { $0.open + [$0.listener.take()].compactMap(\.self) }
-        for channel in all { channel.close(promise: nil) }
+    func stop() async {
+        await self.channels.withLock { $0.listener.take() }?.close()
+        for channel in self.channels.withLock({ $0.open }) { channel.close(promise: nil) }
     }
 
     private func accept(_ channel: any Channel) throws {
