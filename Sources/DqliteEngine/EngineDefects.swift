@@ -27,6 +27,20 @@
         package static let reservesNoSpace = EngineDefects(rawValue: 256)
         /// Lets ROLLBACK succeed without waiting for the transactions that early responses have shown.
         package static let confirmsEarlyResponses = EngineDefects(rawValue: 512)
+        /// Lets a query that restarts on the overlay keep what it knew about the committed view.
+        package static let keepsProofAfterRestart = EngineDefects(rawValue: 1024)
+        /// Takes a transaction's snapshot for committed after a query that opened none.
+        package static let trustsSnapshotBeforeItOpens = EngineDefects(rawValue: 2048)
+        /// Takes the commit of an earlier request as proof of the leadership.
+        package static let takesAnyCommitAsProof = EngineDefects(rawValue: 4096)
+        /// Lets a session continue without its settings and TEMP objects after a full disk.
+        package static let hidesLostSession = EngineDefects(rawValue: 8192)
+        /// Reports a statement that times out after it has run as not committed.
+        package static let deniesStatementThatRan = EngineDefects(rawValue: 16384)
+        /// Sends most of SQLite's errors without proof of the leadership.
+        package static let provesOnlySomeErrors = EngineDefects(rawValue: 32768)
+        /// Lets a follower acknowledge an entry without the space for its pages.
+        package static let reservesOnlyWhenApplied = EngineDefects(rawValue: 65536)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

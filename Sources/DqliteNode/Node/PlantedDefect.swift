@@ -14,7 +14,8 @@
     enum PlantedDefect: String {
         case skipsVerification, keepsPagesBeyondSize, omitsDeletedDatabases, hidesDamageFromObservers, reservesNoSpace
         case acknowledgesBeforeDurable, removesAnyVote, leadsWithoutApplying, suspicionEndsPromise
-        case confirmsEarlyResponses
+        case confirmsEarlyResponses, keepsProofAfterRestart, trustsSnapshotBeforeItOpens, takesAnyCommitAsProof
+        case hidesLostSession, deniesStatementThatRan, provesOnlySomeErrors, reservesOnlyWhenApplied
         /// A node in repair forgets to which cluster its old files belong (rule 45).
         case formsDuringRepair
 
@@ -31,6 +32,13 @@
             case .hidesDamageFromObservers: .hidesDamageFromObservers
             case .reservesNoSpace: .reservesNoSpace
             case .confirmsEarlyResponses: .confirmsEarlyResponses
+            case .keepsProofAfterRestart: .keepsProofAfterRestart
+            case .trustsSnapshotBeforeItOpens: .trustsSnapshotBeforeItOpens
+            case .takesAnyCommitAsProof: .takesAnyCommitAsProof
+            case .hidesLostSession: .hidesLostSession
+            case .deniesStatementThatRan: .deniesStatementThatRan
+            case .provesOnlySomeErrors: .provesOnlySomeErrors
+            case .reservesOnlyWhenApplied: .reservesOnlyWhenApplied
             default: []
             }
         }
