@@ -13,7 +13,7 @@ import Testing
 /// The nodes advertise their recorded addresses, but listen on free ports, to which their connections are redirected.
 struct RecordedCluster {
     static let fixtures = URL(filePath: #filePath).deletingLastPathComponent().path + "/Fixtures"
-    static let releases = ["0c15650", "5f52dc9", "b02467bb"]
+    static let releases = ["0c15650", "5f52dc9", "b02467bb", "48a153d2"]
     static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     private static let query =
         "SELECT id || ' ' || quote(name) || ' ' || quote(price) || ' ' || quote(picture) FROM items ORDER BY id"
@@ -31,11 +31,15 @@ struct RecordedCluster {
         try await withTemporaryDirectoryAsync { try await body(try RecordedCluster(release, name, in: $0)) }
     }
 
-    private init(_ release: String, _ name: String, in path: String) throws {
+    static func unpack(_ release: String, _ name: String, in path: String) throws {
         let archive = "\(Self.fixtures)/\(release)/\(name).tar.gz"
         let tar = try Process.run(URL(filePath: "/usr/bin/env"), arguments: ["tar", "-xzf", archive, "-C", path])
         tar.waitUntilExit()
         try #require(tar.terminationStatus == 0)
+    }
+
+    private init(_ release: String, _ name: String, in path: String) throws {
+        try Self.unpack(release, name, in: path)
         self.path = path
         self.roles = name == "snapshot" ? [3: .standby] : [4: .standby, 5: .spare]
         for id in try FileManager.default.contentsOfDirectory(atPath: path).compactMap({ UInt64($0) }) {

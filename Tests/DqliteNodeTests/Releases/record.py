@@ -1,23 +1,27 @@
 #!/usr/bin/env python3
-"""Records the data directories and the command-line interface of a release, for the tests in this folder.
+"""Records the data directories, a continuous backup, and the flags of a release, for the tests in this folder.
 
 Usage: record.py PROGRAM RELEASE
 
 PROGRAM is the program `dqlite`, built from the release. The files go to Fixtures/RELEASE. Each archive contains a data
 directory for each node, named after its ID, and statements.sql with the statements that the cluster has acknowledged.
+The archive of the continuous backup has its objects instead, and moments.json with the statements before each moment.
 Add the release's environment variables to variables.txt in that folder. Never record an existing release again.
 """
 
 import json
 import random
+import re
 import shutil
 import socket
+import sqlite3
 import struct
 import subprocess
 import sys
 import tarfile
 import tempfile
 import time
+from contextlib import closing
 from pathlib import Path
 
 OPEN, EXEC_SQL, ADD = 3, 8, 12
@@ -75,11 +79,12 @@ class Cluster:
         self.program, self.folder = program, folder
         self.addresses, self.processes, self.statements = {}, {}, []
         self.random = random.Random(1)
+        self.flags = []
 
     def start(self, node, role="voter", waits=True):
         address = self.addresses.setdefault(node, free_address())
         arguments = ["node", "--id", str(node), "--address", address, "--data-dir", self.folder / str(node)]
-        arguments += ["--log-segment-size", "1MiB", "--log-level", "error"]
+        arguments += ["--log-segment-size", "1MiB", "--log-level", "error", *self.flags]
         if node != 1:
             arguments += ["--join", self.addresses[1], "--role", role]
         self.processes[node] = subprocess.Popen([self.program, *arguments], stdout=subprocess.PIPE)
@@ -183,6 +188,81 @@ def snapshot(cluster):
     cluster.end(1, 2, kills=True)
 
 
+class Backup:
+    """The continuous backup of a cluster, and the same databases in plain SQLite."""
+
+    def __init__(self, cluster):
+        self.cluster, self.folder = cluster, cluster.folder / "backup"
+        self.plain, self.moments = {}, []
+
+    def restart(self):
+        """Kills all nodes, and starts them with the backup."""
+        nodes = list(self.cluster.processes)
+        self.cluster.end(*nodes, kills=True)
+        self.cluster.flags = ["--backup-to", self.folder, "--backup-to-interval", "300ms"]
+        for node in nodes:
+            self.cluster.start(node, waits=False)
+
+    def run(self, *arguments):
+        members = ",".join(self.cluster.addresses.values())
+        subprocess.run([self.cluster.program, *arguments, "--members", members], check=True, stdout=subprocess.DEVNULL)
+
+    def store(self, statements, deleted=(), restarts=False):
+        """Deletes databases and changes others, and waits for a moment that has these changes."""
+        for name in deleted:
+            self.run("database", "delete", name)
+            self.plain.pop(name).close()
+        for name, sql in statements.items():
+            self.run("sql", name, sql)
+            self.plain.setdefault(name, sqlite3.connect(":memory:")).executescript(sql)
+        if restarts:
+            self.restart()
+        count = len(self.moments)
+        wait_until(lambda: self.note_moment(statements, deleted) > count, pause=0.3)
+
+    def note_moment(self, statements, deleted):
+        """Notes the newest moment if it has all changes, and returns the number of noted moments."""
+        with tempfile.TemporaryDirectory() as folder:
+            restore = [self.cluster.program, "restore", "--from", self.folder]
+            result = subprocess.run([*restore, "--all", folder + "/all"], capture_output=True, text=True)
+            match = re.match(rf"Restored {len(self.plain)} databases? as of (\S+)\.\n", result.stdout)
+            for name, plain in self.plain.items() if match else []:
+                subprocess.run([*restore, "--time", match[1], name, folder + "/one"], check=True, capture_output=True)
+                with closing(sqlite3.connect(folder + "/one")) as restored:
+                    if list(restored.iterdump()) != list(plain.iterdump()):
+                        return len(self.moments)
+        if match:
+            self.moments.append({"time": match[1], "deleted": list(deleted), "statements": statements})
+        return len(self.moments)
+
+
+def continuous_backup(cluster):
+    """Several leaders store databases that grow, shrink, and return after a deletion. The large one has a base."""
+    table = "CREATE TABLE items (id INTEGER PRIMARY KEY, name TEXT, picture BLOB);"
+
+    def rows(count, size):
+        return (
+            f"WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n LIMIT {count}) INSERT INTO items "
+            f"SELECT NULL, 'größe ' || (n * {cluster.random.randrange(1 << 30)}), zeroblob({size} + n) FROM n;"
+        )
+
+    backup = Backup(cluster)
+    for node in 1, 2, 3:
+        cluster.start(node)
+    index = "CREATE INDEX items_by_name ON items (name);"
+    backup.store({"test": table + index + rows(40, 300), "large": table + rows(18, 1 << 20)}, restarts=True)
+    backup.store({"test": "UPDATE items SET name = name || '!' WHERE id % 3 = 0;", "Café": table})
+    cluster.end(1, kills=False)
+    backup.store({"Café": rows(5, 9000), "large": rows(9, 1 << 20)})
+    cluster.start(1)
+    backup.store({"test": rows(3, 5000), "large": "DELETE FROM items WHERE id > 2; VACUUM;"}, deleted=["Café"])
+    backup.store({"test": "DELETE FROM items WHERE id % 2 = 0;", "Café": table + rows(2, 10)}, restarts=True)
+    cluster.end(1, 2, 3, kills=True)
+    for node in 1, 2, 3:
+        shutil.rmtree(cluster.folder / str(node))
+    (cluster.folder / "moments.json").write_text(json.dumps(backup.moments, indent=1))
+
+
 def anonymous(member):
     member.uid = member.gid = member.mtime = 0
     member.uname = member.gname = ""
@@ -196,7 +276,8 @@ def record(case, program, target):
             case(cluster)
         finally:
             cluster.end(*cluster.processes, kills=True)
-        (cluster.folder / "statements.sql").write_text("".join(cluster.statements), encoding="utf-8")
+        if cluster.statements:
+            (cluster.folder / "statements.sql").write_text("".join(cluster.statements), encoding="utf-8")
         with tarfile.open(target / (case.__name__.replace("_", "-") + ".tar.gz"), "w:gz") as archive:
             for path in sorted(cluster.folder.iterdir()):
                 archive.add(path, path.name, filter=anonymous)
@@ -222,7 +303,7 @@ def main():
     interface = json.loads(subprocess.check_output([program, "--experimental-dump-help"]))
     (target / "flags.txt").write_text("".join(line + "\n" for line in flags(interface["command"], [])))
     (target / "variables.txt").touch()
-    for case in [single_stopped, single_killed, cluster_stopped, cluster_killed, snapshot]:
+    for case in [single_stopped, single_killed, cluster_stopped, cluster_killed, snapshot, continuous_backup]:
         record(case, program, target)
 
 
