@@ -21,9 +21,13 @@ struct UpgradeScenario {
     /// The restarts, with their times.
     private(set) var faults: [(at: Duration, fault: Fault)] = []
 
+    /// Whether today's program has a newer format than the release. Otherwise, there is no version to raise.
+    private var hasNewerVersion: Bool { self.releasedVersion < Self.currentVersion }
+
     mutating func perform(seed: UInt64) async throws {
         try await self.waitForClients()
         for step in UpgradePlan(seed: seed).steps { try await self.perform(step) }
+        guard self.hasNewerVersion else { return }
         self.announce("raise the version")
         try await self.raiseVersion()
         var random = SeededRandom(seed: seed)
@@ -85,6 +89,7 @@ struct UpgradeScenario {
 
     /// Checks that `dqlite upgrade` fails, and names one of the members that prevent it.
     private func expectRefusal(naming members: [TortureNode]) async throws {
+        guard self.hasNewerVersion else { return }
         let exit = try await self.upgrade()
         try self.expect(
             exit.code == 1 && members.contains { exit.output.contains($0.address) },
