@@ -2242,7 +2242,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_begin__descriptor =
   (ProtobufCMessageInit) dqlite__snapshot_begin__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__snapshot_file__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__snapshot_file__field_descriptors[3] =
 {
   {
     "size",
@@ -2268,15 +2268,28 @@ static const ProtobufCFieldDescriptor dqlite__snapshot_file__field_descriptors[2
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "oldest_usable_copy",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SnapshotFile, oldest_usable_copy),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__snapshot_file__field_indices_by_name[] = {
   1,   /* field[1] = name */
+  2,   /* field[2] = oldest_usable_copy */
   0,   /* field[0] = size */
 };
 static const ProtobufCIntRange dqlite__snapshot_file__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor dqlite__snapshot_file__descriptor =
 {
@@ -2286,7 +2299,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_file__descriptor =
   "Dqlite__SnapshotFile",
   "dqlite",
   sizeof(Dqlite__SnapshotFile),
-  2,
+  3,
   dqlite__snapshot_file__field_descriptors,
   dqlite__snapshot_file__field_indices_by_name,
   1,  dqlite__snapshot_file__number_ranges,
@@ -2484,7 +2497,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_accepted__descriptor =
   (ProtobufCMessageInit) dqlite__snapshot_accepted__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__snapshot_progress__field_descriptors[1] =
+static const ProtobufCFieldDescriptor dqlite__snapshot_progress__field_descriptors[2] =
 {
   {
     "size",
@@ -2498,14 +2511,27 @@ static const ProtobufCFieldDescriptor dqlite__snapshot_progress__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "accepts_loss",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SnapshotProgress, accepts_loss),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__snapshot_progress__field_indices_by_name[] = {
+  1,   /* field[1] = accepts_loss */
   0,   /* field[0] = size */
 };
 static const ProtobufCIntRange dqlite__snapshot_progress__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 1 }
+  { 0, 2 }
 };
 const ProtobufCMessageDescriptor dqlite__snapshot_progress__descriptor =
 {
@@ -2515,7 +2541,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_progress__descriptor =
   "Dqlite__SnapshotProgress",
   "dqlite",
   sizeof(Dqlite__SnapshotProgress),
-  1,
+  2,
   dqlite__snapshot_progress__field_descriptors,
   dqlite__snapshot_progress__field_indices_by_name,
   1,  dqlite__snapshot_progress__number_ranges,

@@ -344,6 +344,8 @@ public nonisolated struct Dqlite_SnapshotFile: Sendable {
 
   public var name: String = String()
 
+  public var oldestUsableCopy: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -409,6 +411,8 @@ public nonisolated struct Dqlite_SnapshotProgress: Sendable {
   // methods supported on all messages.
 
   public var size: UInt64 = 0
+
+  public var acceptsLoss: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1146,7 +1150,7 @@ nonisolated extension Dqlite_SnapshotBegin: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_SnapshotFile: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SnapshotFile"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}size\0\u{1}name\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}size\0\u{1}name\0\u{3}oldest_usable_copy\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1156,6 +1160,7 @@ nonisolated extension Dqlite_SnapshotFile: SwiftProtobuf.Message, SwiftProtobuf.
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.size) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.oldestUsableCopy) }()
       default: break
       }
     }
@@ -1168,12 +1173,16 @@ nonisolated extension Dqlite_SnapshotFile: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.name.isEmpty {
       try visitor.visitSingularStringField(value: self.name, fieldNumber: 2)
     }
+    if self.oldestUsableCopy != 0 {
+      try visitor.visitSingularUInt64Field(value: self.oldestUsableCopy, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_SnapshotFile, rhs: Dqlite_SnapshotFile) -> Bool {
     if lhs.size != rhs.size {return false}
     if lhs.name != rhs.name {return false}
+    if lhs.oldestUsableCopy != rhs.oldestUsableCopy {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1316,7 +1325,7 @@ nonisolated extension Dqlite_SnapshotAccepted: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Dqlite_SnapshotProgress: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SnapshotProgress"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}size\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}size\0\u{3}accepts_loss\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1325,6 +1334,7 @@ nonisolated extension Dqlite_SnapshotProgress: SwiftProtobuf.Message, SwiftProto
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.size) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.acceptsLoss) }()
       default: break
       }
     }
@@ -1334,11 +1344,15 @@ nonisolated extension Dqlite_SnapshotProgress: SwiftProtobuf.Message, SwiftProto
     if self.size != 0 {
       try visitor.visitSingularUInt64Field(value: self.size, fieldNumber: 1)
     }
+    if self.acceptsLoss != false {
+      try visitor.visitSingularBoolField(value: self.acceptsLoss, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_SnapshotProgress, rhs: Dqlite_SnapshotProgress) -> Bool {
     if lhs.size != rhs.size {return false}
+    if lhs.acceptsLoss != rhs.acceptsLoss {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -490,10 +490,16 @@ struct  Dqlite__SnapshotFile
    * Name of the database.
    */
   char *name;
+  /*
+   * Zero, unless the sender has no good copy of the database, and will send a blank page instead. Then it is the oldest
+   * entry at which a copy may end so that the sender's log can complete it. A receiver that has such a copy responds
+   * with SnapshotFailed. Such files come first. The response to FetchDatabase does not use this field.
+   */
+  uint64_t oldest_usable_copy;
 };
 #define DQLITE__SNAPSHOT_FILE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__snapshot_file__descriptor) \
-    , 0, (char *)protobuf_c_empty_string }
+    , 0, (char *)protobuf_c_empty_string, 0 }
 
 
 /*
@@ -583,10 +589,15 @@ struct  Dqlite__SnapshotProgress
    * Number of bytes that the receiver has received so far, in all files.
    */
   uint64_t size;
+  /*
+   * In the response to a SnapshotFile with `oldest_usable_copy`: the receiver has checked that it can give up its own
+   * copy of that database. Otherwise, the sender cancels the transfer, because nodes up to 0.4.0 do not check.
+   */
+  protobuf_c_boolean accepts_loss;
 };
 #define DQLITE__SNAPSHOT_PROGRESS__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__snapshot_progress__descriptor) \
-    , 0 }
+    , 0, 0 }
 
 
 /*

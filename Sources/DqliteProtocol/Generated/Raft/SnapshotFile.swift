@@ -8,6 +8,10 @@ public struct SnapshotFile: Hashable, Sendable {
     public var size: UInt64
     /// Name of the database.
     public var name: String
+    /// Zero, unless the sender has no good copy of the database, and will send a blank page instead. Then it is the
+    /// oldest entry at which a copy may end so that the sender's log can complete it. A receiver that has such a copy
+    /// responds with SnapshotFailed. Such files come first. The response to FetchDatabase does not use this field.
+    @usableFromInline package var oldestUsableCopy: UInt64 = 0
 
     @inlinable
     public init(size: UInt64 = 0, name: String = "") {
@@ -27,7 +31,7 @@ extension SnapshotFile: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        var size = 24
+        var size = 32
         size &+= try dqliteTextSize(self.name, field: "SnapshotFile.name")
         return size
     }
@@ -38,6 +42,7 @@ extension SnapshotFile: DqliteMessage {
         let header = writer.openLength()
         writer.word(self.size)
         writer.text(self.name)
+        writer.word(self.oldestUsableCopy)
         writer.closeLength(header)
     }
 
@@ -48,6 +53,7 @@ extension SnapshotFile: DqliteMessage {
         var header = try reader.part(try reader.length())
         self.size = try header.word()
         self.name = try header.text()
+        self.oldestUsableCopy = header.isAtEnd ? 0 : try header.word()
     }
 }
 
@@ -59,6 +65,7 @@ extension SnapshotFile: ProtobufMessage {
         var size = 0
         if self.size != 0 { size &+= 1 &+ varintSize(self.size) }
         if !self.name.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.name.utf8.count) }
+        if self.oldestUsableCopy != 0 { size &+= 1 &+ varintSize(self.oldestUsableCopy) }
         return size
     }
 
@@ -66,6 +73,7 @@ extension SnapshotFile: ProtobufMessage {
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.size != 0 { writer.varint(self.size, key: ProtobufKey.size) }
         if !self.name.isEmpty { writer.string(self.name, key: ProtobufKey.name) }
+        if self.oldestUsableCopy != 0 { writer.varint(self.oldestUsableCopy, key: ProtobufKey.oldestUsableCopy) }
     }
 
     @inlinable
@@ -75,6 +83,7 @@ extension SnapshotFile: ProtobufMessage {
             switch key {
             case ProtobufKey.size: self.size = try reader.varint()
             case ProtobufKey.name: self.name = try reader.string()
+            case ProtobufKey.oldestUsableCopy: self.oldestUsableCopy = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -86,5 +95,6 @@ extension SnapshotFile {
     public enum ProtobufKey {
         @inlinable public static var size: UInt32 { 8 }
         @inlinable public static var name: UInt32 { 18 }
+        @inlinable public static var oldestUsableCopy: UInt32 { 24 }
     }
 }

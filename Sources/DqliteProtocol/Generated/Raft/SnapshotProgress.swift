@@ -6,6 +6,9 @@ public import DqliteWire
 public struct SnapshotProgress: Hashable, Sendable {
     /// Number of bytes that the receiver has received so far, in all files.
     public var size: UInt64
+    /// In the response to a SnapshotFile with `oldest_usable_copy`: the receiver has checked that it can give up its
+    /// own copy of that database. Otherwise, the sender cancels the transfer, because nodes up to 0.4.0 do not check.
+    @usableFromInline package var acceptsLoss: Bool = false
 
     @inlinable
     public init(size: UInt64 = 0) {
@@ -24,7 +27,7 @@ extension SnapshotProgress: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        24
+        32
     }
 
     @inlinable
@@ -32,6 +35,7 @@ extension SnapshotProgress: DqliteMessage {
         writer.word(70)
         let header = writer.openLength()
         writer.word(self.size)
+        writer.word(self.acceptsLoss ? 1 : 0)
         writer.closeLength(header)
     }
 
@@ -41,6 +45,7 @@ extension SnapshotProgress: DqliteMessage {
         guard try reader.word() & 0xffff == 70 else { throw reader.error(.invalidValue) }
         var header = try reader.part(try reader.length())
         self.size = try header.word()
+        self.acceptsLoss = header.isAtEnd ? false : try header.word() != 0
     }
 }
 
@@ -51,12 +56,14 @@ extension SnapshotProgress: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         if self.size != 0 { size &+= 1 &+ varintSize(self.size) }
+        if self.acceptsLoss { size &+= 2 }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.size != 0 { writer.varint(self.size, key: ProtobufKey.size) }
+        if self.acceptsLoss { writer.varint(1, key: ProtobufKey.acceptsLoss) }
     }
 
     @inlinable
@@ -65,6 +72,7 @@ extension SnapshotProgress: ProtobufMessage {
         while let key = try reader.nextKey() {
             switch key {
             case ProtobufKey.size: self.size = try reader.varint()
+            case ProtobufKey.acceptsLoss: self.acceptsLoss = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -75,5 +83,6 @@ extension SnapshotProgress {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var size: UInt32 { 8 }
+        @inlinable public static var acceptsLoss: UInt32 { 16 }
     }
 }
