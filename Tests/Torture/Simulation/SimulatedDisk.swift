@@ -26,6 +26,14 @@ struct SimulatedDisk: Sendable {
         ((try? FileManager.default.subpathsOfDirectory(atPath: self.path)) ?? []).sorted().map { self.path + "/" + $0 }
     }
 
+    /// Returns the total size of the files in a folder, or on the whole disk, as `files.c` counts it.
+    func size(of folder: String = "") -> Int {
+        self.files.filter { $0.hasPrefix(self.path + folder + "/") }.reduce(0) { total, file in
+            var status = stat()
+            return total + (lstat(file, &status) == 0 && status.st_mode & S_IFMT == S_IFREG ? Int(status.st_size) : 0)
+        }
+    }
+
     private func changes(of file: String) -> [Change] {
         guard var rest = inode(at: file).flatMap({ FileManager.default.contents(atPath: "\(self.journals)/\($0)") })
         else { return [] }

@@ -69,9 +69,26 @@ extension SimulatedRun {
                 """)
     }
 
-    /// Several tenants write more than the disks can hold, all at once. The cluster must accept only what it can
-    /// checkpoint, and deleting the tenants must help (rule 21).
+    /// The databases outgrow the disks, in one burst or under the load of many writers (rule 21).
     func surviveFullDisks(_ client: DqliteClient, _ random: inout SeededRandom) async throws {
+        let choice = random.below(4)
+        if choice < 3 {
+            var ordeal = SmallDisksOrdeal(self, client, seed: random.next())
+            try await ordeal.perform()
+        }
+        if choice == 2 { await self.requireWholeCluster() }
+        if choice >= 2 { try await self.surviveBurst(client, &random) }
+    }
+
+    private func requireWholeCluster() async {
+        await self.require("the cluster has not recovered") {
+            if let flaw = try await self.cluster.flaw() { throw TortureNode.Failure(description: flaw) }
+        }
+    }
+
+    /// Several tenants write more than the disks can hold, all at once. The cluster must accept only what it can
+    /// checkpoint, and deleting the tenants must help.
+    private func surviveBurst(_ client: DqliteClient, _ random: inout SeededRandom) async throws {
         let space = random.pick([8, 16, 24]) << 20
         self.cluster.trace("all disks have \(space) bytes free from now on")
         for number in await self.cluster.wanted { await self.cluster.fillDisk(of: number, leaving: space) }

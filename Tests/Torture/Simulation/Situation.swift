@@ -6,6 +6,7 @@ enum Situation: String, CaseIterable, Sendable {
     case damageOnSeveralNodes, damageOnAllNodes, lostDatabase
     case endedSession, endedWriter, indexWithDefinitions
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
+    case smallDisks, lossOfLargeDisk
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
@@ -23,6 +24,7 @@ enum Situation: String, CaseIterable, Sendable {
             .lossOfOtherDisks, .unknownOutcome:
             nil
         case .endedSession, .endedWriter, .indexWithDefinitions: nil
+        case .smallDisks, .lossOfLargeDisk: nil
         case .noticedRemoval: "This node was removed"
         case .slowStatement: "A statement is slow"
         case .tornLog: "Removed an incomplete write"
