@@ -126,6 +126,7 @@ void rp_capture(rp_main_file *file) {
     // Free frames that were spilled and rolled back. Do not do this earlier, because a transaction remains open if its
     // COMMIT fails with SQLITE_BUSY.
     rp_view_truncate(overlay, mxFrame);
+    rp_spill_finish(overlay->spill);
     rp_spill_release(overlay->spill);
     overlay->spill = NULL;
     pthread_mutex_unlock(&database->overlay_mutex);

@@ -75,6 +75,10 @@ typedef struct rp_page {
 rp_page *rp_page_create(atomic_ullong *live); // with one reference and undefined bytes; NULL if out of memory
 // Writes `count` consecutive images to a spill file, which is created if *spill is NULL. Creates all pages or none.
 int rp_page_spill(rp_database *database, rp_spill **spill, const uint8_t *bytes, uint32_t count, rp_page **pages);
+// Reserves the space for one more page of a transaction, and creates the file if *spill is NULL.
+int rp_spill_reserve(rp_database *database, rp_spill **spill);
+// Gives up the space that a file has reserved and not used. `spill` may be NULL.
+void rp_spill_finish(rp_spill *spill);
 void rp_spill_release(rp_spill *spill); // `spill` may be NULL
 int rp_page_read(const rp_page *page, void *bytes);
 uint32_t rp_image_checksum(const rp_page *page, uint32_t pgno); // never reads a spill file
@@ -336,6 +340,15 @@ int rp_any_device_characteristics(sqlite3_file *file);
 
 // MARK: temporary_file.c
 
+// The disk space that a file has reserved.
+typedef struct rp_room {
+    int64_t end;
+    void *reservation; // for the last step, or NULL
+} rp_room;
+
+// Returns `false` if a file may not grow to `size` bytes. `quota` may be NULL.
+bool rp_room_extend(rp_room *room, rp_quota *quota, int64_t size);
+void rp_room_release(rp_room *room, rp_quota *quota);
 rp_quota *rp_quota_retain(rp_quota *quota); // `quota` may be NULL
 int rp_temporary_file_size(int real_size);  // `real_size` is the szOsFile of the default VFS
 char *rp_temporary_path(const char *database); // free it with sqlite3_free

@@ -20,6 +20,7 @@ struct rp_spill {
     atomic_uint references; // one for its writer, and one for each page
     uint32_t count;         // only its writer uses this
     uint32_t written_back;  // the same
+    rp_room room;           // the same
     int fd;
     rp_database *database;
 };
@@ -47,8 +48,20 @@ static void *close_file(void *fd) {
     return NULL;
 }
 
+int rp_spill_reserve(rp_database *database, rp_spill **spill) {
+    int rc = *spill == NULL ? create_spill(database, spill) : SQLITE_OK;
+    if (rc != SQLITE_OK) return rc;
+    int64_t size = ((int64_t)(*spill)->count + 1) * RP_PAGE_SIZE;
+    return rp_room_extend(&(*spill)->room, database->quota, size) ? SQLITE_OK : rp_disk_full();
+}
+
+void rp_spill_finish(rp_spill *spill) {
+    if (spill != NULL) rp_room_release(&spill->room, spill->database->quota);
+}
+
 void rp_spill_release(rp_spill *spill) {
     if (spill == NULL || atomic_fetch_sub_explicit(&spill->references, 1, memory_order_acq_rel) != 1) return;
+    rp_spill_finish(spill);
     pthread_t thread;
     if (spill->count > LARGE_SPILL && pthread_create(&thread, NULL, close_file, (void *)(intptr_t)spill->fd) == 0) {
         pthread_detach(thread);

@@ -1,5 +1,5 @@
 // SQLite's temporary files, such as those for sorting and for TEMP tables. SQLite's default VFS reads and writes them.
-// The functions here only choose their directory, limit their total size, and pace large ones.
+// The functions here only choose their directory, limit their size, and pace large ones.
 
 #include <stdlib.h>
 #include <string.h>
@@ -10,11 +10,14 @@ struct rp_quota {
     atomic_uint references; // one for the creator, and one for each database and file
     atomic_llong used;
     long long limit;
+    rp_disk disk;
 };
 
 // Above this size, a file grows in steps with a sync each.
 #define LARGE_FILE (256 << 20)
 #define STEP (RP_STEP_PAGES * RP_PAGE_SIZE)
+// A file reserves its disk space in steps of this size.
+#define ROOM_STEP (1 << 20)
 
 static _Thread_local bool limit_hit;
 
@@ -24,7 +27,27 @@ rp_quota *rp_quota_create(int64_t limit) {
     atomic_init(&quota->references, 1);
     atomic_init(&quota->used, 0);
     quota->limit = limit;
+    quota->disk = (rp_disk){0};
     return quota;
+}
+
+void rp_quota_set_disk(rp_quota *quota, rp_disk disk) {
+    quota->disk = disk;
+}
+
+bool rp_room_extend(rp_room *room, rp_quota *quota, int64_t size) {
+    int64_t start = room->end > ROOM_STEP ? room->end : ROOM_STEP;
+    if (size <= start || quota == NULL || quota->disk.reserve == NULL) return true;
+    rp_room_release(room, quota);
+    int64_t end = (size + ROOM_STEP - 1) / ROOM_STEP * ROOM_STEP;
+    room->reservation = quota->disk.reserve(quota->disk.context, end - start);
+    if (room->reservation != NULL) room->end = end;
+    return room->reservation != NULL;
+}
+
+void rp_room_release(rp_room *room, rp_quota *quota) {
+    if (room->reservation != NULL) quota->disk.release(room->reservation);
+    room->reservation = NULL;
 }
 
 rp_quota *rp_quota_retain(rp_quota *quota) {
@@ -33,7 +56,9 @@ rp_quota *rp_quota_retain(rp_quota *quota) {
 }
 
 void rp_quota_release(rp_quota *quota) {
-    if (quota != NULL && atomic_fetch_sub_explicit(&quota->references, 1, memory_order_acq_rel) == 1) free(quota);
+    if (quota == NULL || atomic_fetch_sub_explicit(&quota->references, 1, memory_order_acq_rel) != 1) return;
+    if (quota->disk.release != NULL) quota->disk.release(quota->disk.context);
+    free(quota);
 }
 
 int64_t rp_quota_used(rp_quota *quota) {
@@ -50,6 +75,7 @@ typedef struct temporary_file {
     sqlite3_file base;
     rp_quota *quota;
     int64_t size;
+    rp_room room;
     int64_t limit;      // for all files of the quota
     char *path;         // NULL if SQLite has chosen the name
     sqlite3_file *real; // directly after this structure
@@ -64,6 +90,7 @@ static int temporary_close(sqlite3_file *base) {
     temporary_file *file = (temporary_file *)base;
     int rc = file->real->pMethods->xClose(file->real);
     set_size(file, 0);
+    rp_room_release(&file->room, file->quota);
     rp_quota_release(file->quota);
     sqlite3_free(file->path);
     return rc;
@@ -84,6 +111,11 @@ static int temporary_write(sqlite3_file *base, const void *bytes, int count, sql
             limit_hit = true;
             return SQLITE_FULL;
         }
+        // A file whose name SQLite has chosen may be on another disk.
+        if (file->path != NULL && !rp_room_extend(&file->room, file->quota, file->size)) {
+            set_size(file, size);
+            return rp_disk_full();
+        }
     }
     int rc = file->real->pMethods->xWrite(file->real, bytes, count, offset);
     if (rc == SQLITE_OK && size > LARGE_FILE && size / STEP < file->size / STEP) {
@@ -96,7 +128,10 @@ static int temporary_write(sqlite3_file *base, const void *bytes, int count, sql
 static int temporary_truncate(sqlite3_file *base, sqlite3_int64 size) {
     temporary_file *file = (temporary_file *)base;
     int rc = file->real->pMethods->xTruncate(file->real, size);
-    if (rc == SQLITE_OK && size < file->size) set_size(file, size);
+    if (rc != SQLITE_OK || size >= file->size) return rc;
+    set_size(file, size);
+    rp_room_release(&file->room, file->quota);
+    file->room.end = size;
     return rc;
 }
 

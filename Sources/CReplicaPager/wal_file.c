@@ -119,7 +119,8 @@ static int write_page(rp_main_file *file, span part, rp_frame *frame, const uint
     if (page != NULL && !rp_page_is_shared(page) && (page->slot > 0) == spills) return rp_page_write(page, bytes);
     rp_page *fresh = NULL;
     if (spills) {
-        int rc = rp_page_spill(view->database, &view->spill, bytes, 1, &fresh);
+        int rc = rp_spill_reserve(view->database, &view->spill);
+        if (rc == SQLITE_OK) rc = rp_page_spill(view->database, &view->spill, bytes, 1, &fresh);
         if (rc != SQLITE_OK) return rc == SQLITE_NOMEM ? SQLITE_IOERR_NOMEM : rc;
     } else {
         fresh = rp_page_create(&view->database->live_pages);

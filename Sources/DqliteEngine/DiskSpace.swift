@@ -33,5 +33,5 @@ package struct DiskSpace: Equatable, Sendable {
     package init?(at path: String) { self.init { statvfs(path, &$0) } }
 
     /// Examines the file system of an open file. Returns `nil` if its size is not known.
-    init?(of descriptor: CInt) { self.init { fstatvfs(descriptor, &$0) } }
+    package init?(of descriptor: CInt) { self.init { fstatvfs(descriptor, &$0) } }
 }

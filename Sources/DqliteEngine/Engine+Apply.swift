@@ -97,9 +97,6 @@ extension Engine {
     /// The index up to which all entries are known to be applied.
     package var appliedIndex: LogIndex { self.state.withLock { $0.appliedIndex } }
 
-    /// The disk space that is promised to database files.
-    package var space: SpaceLedger { self.parts.space }
-
     /// The name of a database whose last checkpoint has failed, or `nil` if there is none.
     package var failingCheckpoint: String? {
         self.openDatabases.filter { $0.state.withLock { $0.checkpoint.isFailing } }.map(\.name).min()

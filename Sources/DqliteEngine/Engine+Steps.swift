@@ -45,4 +45,13 @@ extension Engine {
         // Drop the remaining jobs, which keep the engine alive.
         for threads in EngineThreads.allCases { while self.takeJob(threads) != nil {} }
     }
+
+    /// Returns all pages of a database's committed view. Unlike a copy, this needs no disk space.
+    package func content(of key: DatabaseKey) throws(EngineError) -> [UInt8] {
+        let database = try self.beginUse(of: key)
+        defer { self.endUse(of: database) }
+        var content: [UInt8] = []
+        try PageSnapshot(of: database).read { content += $0 }
+        return content
+    }
 }

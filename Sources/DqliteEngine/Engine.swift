@@ -122,17 +122,17 @@ public final class Engine: Sendable {
             maximumThreads: 2, maximumWaiting: .max, idleLimit: configuration.threadIdleLimit,
             isStepped: configuration.time != nil)
         self.clock = AlarmClock(time: configuration.time)
+        let damaged = DamagedDatabases(hasOtherCopies: configuration.hasOtherCopies, events: events)
+        let disks = replicator as? any ReplicatorWithDisks
+        let space = SpaceLedger(configuration, in: self.directory, clock: self.clock, disks: disks, damaged: damaged)
         self.parts = EngineParts(
             configuration: configuration, pool: self.pool, lanePool: self.lanePool, checkpointPool: self.checkpointPool,
-            clock: self.clock, replicator: replicator,
+            clock: self.clock, replicator: replicator, disks: disks,
             temporaryFiles: TemporaryFiles(
-                limit: configuration.maximumTemporarySize, growsWithDatabase: configuration.temporarySizeGrows),
-            sessionMemory: SessionMemory(limit: configuration.maximumSessionMemory),
-            damaged: DamagedDatabases(hasOtherCopies: configuration.hasOtherCopies, events: events),
-            receipts: ReceiptStore(limit: configuration.maximumReceiptMemory),
-            space: SpaceLedger(
-                freeSpace: { [directory = self.directory] in configuration.freeSpace(directory) },
-                now: { [clock = self.clock] in clock.now }),
+                limit: configuration.maximumTemporarySize, growsWithDatabase: configuration.temporarySizeGrows,
+                space: space),
+            sessionMemory: SessionMemory(limit: configuration.maximumSessionMemory), damaged: damaged,
+            receipts: ReceiptStore(limit: configuration.maximumReceiptMemory), space: space,
             changes: configuration.recordsChanges ? ChangeRecords() : nil, events: events)
         self.state = Mutex(State(lastSession: configuration.sessionNumberBase, checkpoints: checkpoints))
         self.recoveryTarget = checkpoints.values.reduce(.zero) { $1.intent > $1.done ? max($0, $1.intent) : $0 }

@@ -158,7 +158,7 @@ public struct EngineConfiguration: Sendable {
 
     /// Asks the log to remove the entries that it does not need, because the disk is full. It must not block.
     package var lacksSpace: @Sendable () -> Void = {}
-    /// Returns why no majority of the nodes can store this many more bytes, or `nil` if one can. May block.
+    /// Returns why no majority can store this many more bytes, if that is the fault of older nodes. May block.
     package var shortageOnOthers: @Sendable (Int) -> String? = { _ in nil }
 
     /// The current limit for the pages of a transaction, in bytes.

@@ -64,6 +64,20 @@ extension Replicator {
     public func removed(_ database: String) {}
 }
 
+/// A replicator whose log shares the disk with the databases, and whose followers have disks of their own (rule 21).
+package protocol ReplicatorWithDisks: Replicator {
+    /// Like ``Replicator/propose(_:term:completion:)``, but rejects a command whose demand no majority can meet.
+    func propose(
+        _ command: [UInt8], demand: SpaceDemand, term: Term,
+        completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
+    ) throws(ProposalRejection)
+
+    /// Describes the disk space of the log. Must not block.
+    ///
+    /// - Parameter needed: The oldest entry that no checkpoint can release, or `nil` if there is none.
+    func footprint(needing needed: LogIndex?) -> LogFootprint
+}
+
 /// Why a command was rejected.
 public enum ProposalRejection: Error, Hashable, Sendable {
     /// Too many commands are in flight. Propose this one again after the next completion.

@@ -1,4 +1,4 @@
-internal import DqliteRaft
+package import DqliteRaft
 internal import Synchronization
 
 #if canImport(Glibc)
@@ -9,7 +9,7 @@ internal import Synchronization
     internal import Darwin
 #endif
 
-/// Accounts for the free disk space that is already promised (rule 21).
+/// Hands out the free space of a node's disk to everything that writes there (rule 21).
 ///
 /// The log can remove an entry only after a checkpoint has copied its pages. If anything else took the space by which
 /// the database files still have to grow, nothing could ever free the disk again.
@@ -17,22 +17,35 @@ package final class SpaceLedger: Sendable {
     /// Space for something other than a database file, until the last reference ends.
     package final class Reservation: Sendable {
         private let ledger: SpaceLedger
+        private let isForLog: Bool
         private let size: Mutex<Int>
 
-        fileprivate init(_ size: Int, in ledger: SpaceLedger) {
-            self.ledger = ledger
+        fileprivate init(_ size: Int, isForLog: Bool = false, in ledger: SpaceLedger) {
+            (self.ledger, self.isForLog) = (ledger, isForLog)
             self.size = Mutex(size)
         }
 
-        deinit { self.use(.max) }
+        deinit { self.release() }
 
-        /// Records that some of the space is no longer needed, because it is occupied now.
-        package func use(_ size: Int) {
-            let used = self.size.withLock { rest in
+        /// The bytes that are neither used nor released.
+        package var rest: Int { self.size.withLock { $0 } }
+
+        /// Records that some of the space is occupied now.
+        package func use(_ size: Int) { self.reduce(by: size, isOccupied: true) }
+
+        /// Gives up space that will not be needed.
+        package func release(_ size: Int = .max) { self.reduce(by: size, isOccupied: false) }
+
+        private func reduce(by size: Int, isOccupied: Bool) {
+            let size = self.size.withLock { rest in
                 defer { rest -= min(rest, size) }
                 return min(rest, size)
             }
-            if used > 0 { self.ledger.state.withLock { ($0.reserved, $0.measured) = ($0.reserved - used, nil) } }
+            guard size > 0 else { return }
+            self.ledger.change { state in
+                if self.isForLog { state.reservedForLog -= size } else { state.reserved -= size }
+                if isOccupied { state.occupy(size) }
+            }
         }
     }
 
@@ -40,176 +53,218 @@ package final class SpaceLedger: Sendable {
     package struct Shortage: Error, Equatable {
         package var needed: Int
         package var available: Int
-        /// Whether the other voters lack the space, and not this node.
-        var isOnOthers = false
+        /// Whether there is enough space once the log has removed its old entries.
+        var isTemporary = false
 
         /// Returns the message for a client.
-        package func text(for work: String) -> String {
-            "\(work) needs \(Self.text(self.needed)) of disk space, but "
-                + (self.isOnOthers ? "too many voters have at most " : "the leader has only ")
+        package func text(for work: String, on node: String = "the leader") -> String {
+            "\(work) needs \(Self.text(self.needed)) of disk space, but \(node) has only "
                 + "\(Self.text(self.available)) to spare"
+                + (self.isTemporary ? "; it now removes old log entries, so try again" : "")
         }
 
         private static func text(_ size: Int) -> String { size < 8 << 20 ? "\(size >> 10) KiB" : "\(size >> 20) MiB" }
     }
 
-    private struct State {
-        /// The database files that may still have to grow, by path.
-        var files: [DatabaseKey: (size: Int, target: Int)] = [:]
-        /// The number of bytes that these files lack.
-        var owed = 0
-        /// The total of all reservations.
-        var reserved = 0
-        /// The free space at the last measurement, or `nil` if it is not known.
-        var free: Int?
-        /// The time of that measurement, or `nil` if it is outdated.
-        var measured: MonotonicInstant?
-        var logClaim = 0
-        var onOthers: Int?
-        var cushion = 1 << 20
-
-        /// The space by which files can grow. A claim that the disk cannot satisfy anyway does not count.
-        var available: Int? {
-            self.free.map { max(0, $0 - self.owed - ($0 >= self.logClaim ? self.logClaim : 0)) }
-        }
-
-        mutating func set(_ key: DatabaseKey, size: Int, target: Int) {
-            let old = self.files.updateValue((size, target), forKey: key)
-            self.owed += max(0, target - size) - (old.map { max(0, $0.target - $0.size) } ?? 0)
-        }
+    /// The questions of the ledger to its node. Only `freeSpace` may block.
+    struct Node: Sendable {
+        var freeSpace: @Sendable () -> Int?
+        var now: @Sendable () -> MonotonicInstant
+        /// Describes the log, which needs the entries from this index on, or none that a checkpoint cannot release.
+        var log: @Sendable (_ needed: LogIndex?) -> LogFootprint = { _ in LogFootprint() }
+        /// Returns `true` if the node skips the entries of a database.
+        var skips: @Sendable (DatabaseKey) -> Bool = { _ in false }
+        /// See ``EngineConfiguration/lacksSpace``.
+        var lacksSpace: @Sendable () -> Void = {}
     }
 
+    /// The space that a copy of a database leaves free, in bytes. Copies can be large, and can last long.
+    package static let marginOfCopies = 256 << 20
     /// How long a measurement is used, so that small writes need no system call.
     private static let lifetime = Duration.milliseconds(250)
 
-    private let state = Mutex(State())
-    /// A copy of the available space, or -1, because a measurement may hold the lock while the disk hangs.
-    private let published = Atomic<Int>(-1)
-    private let freeSpace: @Sendable () -> Int?
-    private let now: @Sendable () -> MonotonicInstant
+    let node: Node
+    /// See ``EngineConfiguration/memoryPages``.
+    let memoryPages: Int
+    let state = Mutex(SpaceAccount())
+    private let directory: String
+    /// Copies of two figures, or -1, because a measurement may hold the lock while the disk hangs.
+    private let published = (available: Figure(), offered: Figure())
+    #if PlantedDefects
+        let ignoresEntries = Atomic(false)
+    #endif
 
-    init(freeSpace: @escaping @Sendable () -> Int?, now: @escaping @Sendable () -> MonotonicInstant) {
-        (self.freeSpace, self.now) = (freeSpace, now)
+    private final class Figure: Sendable {
+        private let size = Atomic<Int>(-1)
+
+        var value: Int? {
+            get {
+                let size = self.size.load(ordering: .relaxed)
+                return size < 0 ? nil : size
+            }
+            set { self.size.store(newValue ?? -1, ordering: .relaxed) }
+        }
     }
 
-    /// The space by which database files can grow, or `nil` if it is not known. Does not block.
-    package var available: Int? {
-        let size = self.published.load(ordering: .relaxed)
-        return size < 0 ? nil : size
+    /// - Parameter directory: The directory of the database files.
+    init(directory: String, memoryPages: Int, node: Node) {
+        (self.directory, self.memoryPages, self.node) = (directory, memoryPages, node)
     }
+
+    /// The space by which database files can grow now, or `nil` if it is not known. Does not block.
+    package var available: Int? { self.published.available.value }
+
+    /// The space that this node offers its leader for new entries, or `nil` if it is not known. Does not block.
+    package var offered: Int? { self.published.offered.value }
 
     /// The space that stays free for checksums and for the file system's own needs.
     package var cushion: Int {
         get { self.state.withLock { $0.cushion } }
-        set { self.state.withLock { $0.cushion = newValue } }
+        set { self.change { $0.cushion = newValue } }
     }
 
     /// The space that is promised to files and reservations.
-    var promised: Int { self.state.withLock { $0.owed + $0.reserved } }
+    package var promised: Int { self.state.withLock { $0.owed + $0.reserved + $0.reservedForLog } }
 
     /// Measures the free space if that is due. Call this regularly.
     ///
-    /// - Parameters:
-    ///   - logClaim: The space that the log needs so that it can replace its files.
-    ///   - onOthers: The space by which files can grow on enough other voters, or `nil` if it is not known.
-    package func update(logClaim: Int, onOthers: Int?) {
+    /// - Parameter applied: The index up to which the stored entries are applied.
+    package func update(applied: LogIndex) {
         self.change { state in
-            (state.logClaim, state.onOthers) = (logClaim, onOthers)
+            state.settle(through: applied)
             self.measureIfDue(&state)
         }
     }
 
-    /// Returns `true` if the log may allocate `size` bytes, because enough space remains for the database files.
+    /// Returns `true` if the log may allocate `size` bytes, because nothing else has reserved them.
     @Sendable package func allowsLog(_ size: Int) -> Bool {
         self.change { state in
             self.measure(&state)
-            // The allocation is about to change the free space.
-            state.measured = nil
-            return state.free.map { $0 - state.owed >= size } ?? true
+            // The second file of the log comes before overdrawn databases. It may receive their deletion.
+            let owed = state.owed - (state.log.claim > 0 ? state.overdraft : 0)
+            let isAllowed = state.free.map { $0 - owed - state.reserved >= size } ?? true
+            state.allocating = isAllowed ? size : 0
+            return isAllowed
         }
     }
 
-    /// Reserves space for something other than a database file.
-    package func reserve(_ size: Int) throws(Shortage) -> Reservation {
-        try self.change { state throws(Shortage) in
+    /// Returns `true` if a checkpoint may write to a database file, because its growth is reserved.
+    func allowsCheckpoint(of key: DatabaseKey) -> Bool {
+        self.change { state in
+            if state[key]?.isOverdrawn == true { self.measureIfDue(&state) }
+            return state.fund(key)
+        }
+    }
+
+    /// Reserves space for something other than a database file. If that fails, the node frees its log.
+    ///
+    /// - Parameter margin: The space that must remain afterwards.
+    package func reserve(_ size: Int, leaving margin: Int = 0) throws(Shortage) -> Reservation {
+        try self.request { state throws(Shortage) in
             self.measure(&state)
-            if let shortage = Self.shortage(of: size, state) { throw shortage }
+            if let shortage = state.shortage(of: size, leaving: margin) { throw shortage }
             state.reserved += size
         }
         return Reservation(size, in: self)
     }
 
+    /// Returns `true` if an open file is on the disk that this ledger describes.
+    package func covers(_ descriptor: CInt) -> Bool {
+        var (own, other) = (stat(), stat())
+        return stat(self.directory, &own) == 0 && fstat(descriptor, &other) == 0 && own.st_dev == other.st_dev
+    }
+
     /// Reserves the space by which a database file has to grow, for a batch that is not proposed yet.
     ///
-    /// - Parameter isLarge: Whether the batch also needs a reservation for the log. The caller asks the other voters
-    ///   about such a batch.
+    /// - Parameter logSize: The space that a large batch needs in the log, or zero.
     /// - Returns: The space for the log.
-    func reserve(file path: String, size target: Int, batchSize: Int, isLarge: Bool) throws(Shortage) -> Reservation? {
-        let logSize = isLarge ? batchSize : 0
-        try self.change { state throws(Shortage) in
-            let key = DatabaseKey(path)
+    func reserve(file key: DatabaseKey, size target: Int, logSize: Int) throws(Shortage) -> Reservation? {
+        try self.request { state throws(Shortage) in
             if logSize > 0 { self.measure(&state) } else { self.measureIfDue(&state) }
-            var file = state.files[key] ?? (Self.size(of: path), 0)
-            let growth = max(0, target - max(file.size, file.target))
-            if Self.shortage(of: growth + logSize, state) != nil {
+            if state.shortage(of: self.file(key, in: state).growth(to: target) + logSize) != nil {
                 // Somebody may just have freed space.
                 self.measure(&state)
-                if let shortage = Self.shortage(of: growth + logSize, state) { throw shortage }
-                file.size = Self.size(of: path)
+                let growth = self.file(key, in: state).growth(to: target)
+                if let shortage = state.shortage(of: growth + logSize) { throw shortage }
             }
-            // The logs of the others grow before these nodes learn that the file has to.
-            let needed = growth > 0 ? growth + batchSize : 0
-            if !isLarge, growth > 0, let others = state.onOthers, needed > others - state.cushion {
-                throw Shortage(needed: needed, available: max(0, others - state.cushion), isOnOthers: true)
-            }
-            state.onOthers = state.onOthers.map { max(0, $0 - needed) }
-            state.reserved += logSize
-            state.set(key, size: file.size, target: target)
+            state.reservedForLog += logSize
+            self.change(key, in: &state) { $0.claimed = target }
         }
-        return logSize > 0 ? Reservation(logSize, in: self) : nil
+        return logSize > 0 ? Reservation(logSize, isForLog: true, in: self) : nil
     }
 
     /// Records the size that a database file must reach, whether or not the disk has the space.
-    func record(file path: String, size target: Int) {
+    ///
+    /// - Parameter index: The applied entry that has set the size, or `nil` if there is none. An entry that the log
+    ///   has not stored yet cannot reach the file, and must still pass ``store(_:urgency:applied:mayWait:)``.
+    func record(file key: DatabaseKey, size target: Int, at index: LogIndex?) {
         self.change { state in
-            let key = DatabaseKey(path)
             self.measureIfDue(&state)
-            state.set(key, size: state.files[key]?.size ?? Self.size(of: path), target: target)
+            let isStored = index.map { $0 <= state.storedIndex } ?? true
+            self.change(key, in: &state) { file in
+                file.claimed = 0
+                if isStored { file.applied = target }
+            }
         }
     }
 
-    private static func shortage(of size: Int, _ state: State) -> Shortage? {
-        guard size > 0, let available = state.available.map({ max(0, $0 - state.reserved - state.cushion) }),
-            available < size
-        else { return nil }
-        return Shortage(needed: size, available: available)
+    // MARK: Changing the account
+
+    private func request(_ body: (inout SpaceAccount) throws(Shortage) -> Void) throws(Shortage) {
+        do throws(Shortage) {
+            try self.change(body)
+        } catch {
+            self.node.lacksSpace()
+            throw error
+        }
     }
 
-    private func change<Value: Sendable, Failure>(
-        _ body: (inout State) throws(Failure) -> Value
+    func change<Value: Sendable, Failure>(
+        _ body: (inout SpaceAccount) throws(Failure) -> Value
     ) throws(Failure) -> Value {
         try self.state.withLock { state throws(Failure) in
-            defer { self.published.store(state.available ?? -1, ordering: .relaxed) }
+            defer { self.publish(state) }
             return try body(&state)
         }
     }
 
-    private func measureIfDue(_ state: inout State) {
-        if state.measured.map({ self.now() - $0 >= Self.lifetime }) ?? true { self.measure(&state) }
+    func publish(_ state: borrowing SpaceAccount) {
+        self.published.available.value = state.available
+        self.published.offered.value = state.offered
     }
 
-    /// Looks at the files before the disk, so that a page that a checkpoint writes in between counts twice, not never.
-    private func measure(_ state: inout State) {
-        for (key, file) in state.files {
-            let size = Self.size(of: key.name)
-            state.set(key, size: size, target: file.target)
-            if size >= file.target { state.files[key] = nil }
-        }
-        (state.free, state.measured) = (self.freeSpace(), self.now())
+    private func change(_ key: DatabaseKey, in state: inout SpaceAccount, _ body: (inout SpaceAccount.File) -> Void) {
+        var file = self.file(key, in: state)
+        body(&file)
+        state[key] = file
     }
 
-    private static func size(of path: String) -> Int {
+    /// Returns the account of a database file, and looks at the file if it has none.
+    func file(_ key: DatabaseKey, in state: borrowing SpaceAccount) -> SpaceAccount.File {
+        state[key] ?? SpaceAccount.File(size: self.size(of: key))
+    }
+
+    private func measureIfDue(_ state: inout SpaceAccount) {
+        let isOld = state.measured.map { self.node.now() - $0 >= Self.lifetime } ?? true
+        if isOld || state.allocating > 0 { self.measure(&state) }
+    }
+
+    /// Looks at the files before the disk, and at the log both before and after it. Space that is being occupied or
+    /// freed meanwhile thus counts as used.
+    func measure(_ state: inout SpaceAccount) {
+        state.updateFiles(self.size(of:))
+        let needed = state.unfinishedBatches.values.min()
+        let before = self.node.log(needed)
+        (state.free, state.measured) = (self.node.freeSpace(), self.node.now())
+        let after = self.node.log(needed)
+        state.log = LogFootprint(
+            claim: max(before.claim, after.claim), surplus: min(before.surplus, after.surplus),
+            canShrink: before.canShrink || after.canShrink)
+        if !before.isAllocating { state.allocating = 0 }
+    }
+
+    private func size(of key: DatabaseKey) -> Int {
         var status = stat()
-        return stat(path, &status) == 0 ? Int(status.st_size) : 0
+        return stat("\(self.directory)/\(key.name)", &status) == 0 ? Int(status.st_size) : 0
     }
 }

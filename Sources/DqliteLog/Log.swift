@@ -63,6 +63,8 @@ public final class Log: Sendable {
         } catch {
             throw error.file == archive && !error.isDiskFull ? .failed(error) : LogError(reading: error)
         }
+        var configuration = configuration
+        configuration.archivesSegments = archive != nil
         try self.init(fileSystem: fileSystem, configuration: configuration)
     }
 
@@ -117,7 +119,7 @@ public final class Log: Sendable {
                 switch action {
                 case .begin(let segment, _): state.files[segment.number] = worker.file
                 case .retire(let number): state.files[number] = nil
-                case .prepareSpare, .write, .saveManifest: break
+                case .prepareSpare, .removeSpare, .write, .saveManifest: break
                 }
                 state.worker = worker
                 return state.machine.finished(result)
@@ -273,6 +275,16 @@ public final class Log: Sendable {
     /// The space that is allocated and not used yet.
     package var space: LogSpace { self.state.withLock { $0.machine.space } }
 
+    /// Returns how much disk space the log could free.
+    ///
+    /// - Parameter needed: The oldest entry that no checkpoint can release, or `nil` if there is none.
+    package func footprint(needing needed: LogIndex?) -> LogFootprint {
+        self.state.withLock { $0.machine.footprint(needing: needed) }
+    }
+
+    /// Removes the file that was allocated ahead, if the log can do without it. Does not wait for the result.
+    package func releaseSpare() { if self.state.withLock({ $0.machine.releaseSpare() }) { self.state.wake() } }
+
     /// See ``LogConfiguration/deletionReserve``.
     package var deletionReserve: Int { self.state.withLock { $0.machine.configuration.deletionReserve } }
 
@@ -281,7 +293,8 @@ public final class Log: Sendable {
 
     /// Sets a function that returns whether the log may take this many bytes of the disk. The log's thread calls it.
     package func limitAllocations(_ mayAllocate: @escaping @Sendable (Int) -> Bool) {
-        self.state.withLock { $0.mayAllocate = mayAllocate }
+        self.state.withLock { ($0.mayAllocate, $0.machine.awaitsAllocationLimit) = (mayAllocate, false) }
+        self.state.wake()
     }
 
     static func recordSize(ofBatch size: Int) -> Int { Record.headerSize + 24 + size }

@@ -11,6 +11,11 @@ public struct LogConfiguration: Hashable, Sendable {
     /// The limit for the total size of all segments. Above this limit, the log removes old entries even if followers or
     /// snapshots still need them.
     public var maximumLogSize = 1 << 30
+    /// Whether the log allocates nothing ahead until ``Log/limitAllocations(_:)``. Before that, nobody knows how much
+    /// space the stored entries need.
+    package var awaitsAllocationLimit = false
+    /// Whether removed segments stay on the disk.
+    var archivesSegments = false
 
     public init() {}
 

@@ -14,6 +14,8 @@ struct LogMachine: Sendable {
     enum Action: Sendable {
         /// Create the spare file with this size.
         case prepareSpare(size: Int)
+        /// Remove the spare file, because something else needs its space.
+        case removeSpare
         /// Turn the spare file into a segment: write its content, sync it, and rename it.
         case begin(Segment, content: [UInt8])
         /// Write a group of records, and sync it.
@@ -91,10 +93,15 @@ struct LogMachine: Sendable {
     // The pending work.
     private var queue: [Item] = []
     private var queuedSize = 0
-    private var retiring: [UInt64] = []
+    private var retiring: [Segment] = []
     private var hasJustRetired = false
     private var spare = Spare.none
     private var cannotPrepareAhead = false
+    private var removesSpare = false
+    /// See ``LogConfiguration/awaitsAllocationLimit``.
+    var awaitsAllocationLimit: Bool
+    /// An index up to which checkpoints must release the entries before all segments but the newest can be removed.
+    private var endOfOldSegments: LogIndex
     /// The size of the commands that fit into the spare file, if it is ready.
     private var spareRoom = 0
     private var allocationFailure: LogError?
@@ -117,6 +124,8 @@ struct LogMachine: Sendable {
         self.nextRecord = lastRecord + 1
         self.durableRecord = lastRecord
         self.durableIndex = map.lastIndex
+        self.endOfOldSegments = map.lastIndex
+        self.awaitsAllocationLimit = configuration.awaitsAllocationLimit
         self.newestSegmentOnDisk = segments.last?.number ?? 0
         self.durableEnd = segments.last?.end ?? 0
     }
@@ -154,7 +163,8 @@ struct LogMachine: Sendable {
     /// Whether the manifest must be saved before the log removes a segment or writes records to a new one.
     private var manifestIsOutdated: Bool {
         guard let required = self.requiredSegments else { return false }
-        return required.upperBound < self.newestSegmentOnDisk || self.retiring.first.map(required.contains) ?? false
+        return required.upperBound < self.newestSegmentOnDisk
+            || self.retiring.first.map { required.contains($0.number) } ?? false
     }
 
     // MARK: Damage
@@ -244,11 +254,36 @@ struct LogMachine: Sendable {
     /// The space that is allocated and not used yet. A record never spans two files, so their rests do not add up.
     var space: LogSpace {
         let rest = self.segments.last.map { $0.size - $0.end - self.configuration.reserve } ?? 0
-        let hasSpare = if case .ready = self.spare { true } else { false }
-        return LogSpace(
-            room: max(0, rest, hasSpare ? self.spareRoom : 0),
-            claim: hasSpare || self.segments.count > 1 ? 0 : self.configuration.segmentSize,
-            failure: self.allocationFailure)
+        return LogSpace(room: max(0, rest, self.spareSize > 0 ? self.spareRoom : 0), failure: self.allocationFailure)
+    }
+
+    private var spareSize: Int { if case .ready(let size) = self.spare { size } else { 0 } }
+
+    /// Describes the files. One that is being created or removed does not count.
+    ///
+    /// - Parameter needed: The oldest entry that no checkpoint can release, or `nil` if there is none.
+    func footprint(needing needed: LogIndex?) -> LogFootprint {
+        var surplus = self.spareSize - self.configuration.segmentSize
+        if !self.configuration.archivesSegments {
+            let first = self.firstSegment(keptAfter: needed?.previous ?? self.map.lastIndex)
+            let isRetiring = if case .retire = self.currentAction { true } else { false }
+            surplus += self.segments.reduce(0) { $0 + ($1.number < first ? $1.size : 0) }
+            surplus += self.retiring.dropFirst(isRetiring ? 1 : 0).reduce(0) { $0 + $1.size }
+        }
+        let isAllocating = if case .preparing = self.spare { true } else { false }
+        let hasSeveral = self.segments.count > 1
+        return LogFootprint(
+            claim: self.spareSize > 0 || hasSeveral ? 0 : self.configuration.segmentSize, surplus: surplus,
+            canShrink: surplus > 0 || (hasSeveral && self.spareSize > 0), isAllocating: isAllocating)
+    }
+
+    /// Removes the spare file, unless it is the second file that the log needs to replace its only segment.
+    ///
+    /// - Returns: `true` if there is a new action.
+    mutating func releaseSpare() -> Bool {
+        guard self.spareSize > 0, self.segments.count > 1 else { return false }
+        (self.spare, self.removesSpare, self.cannotPrepareAhead) = (.none, true, true)
+        return true
     }
 
     /// Whether the reserve for checkpoint records is running out. No checkpoint could then use the space that the log
@@ -332,6 +367,7 @@ struct LogMachine: Sendable {
         }
         let segment = Segment(number: number, size: available, end: content.count)
         self.segments.append(segment)
+        self.endOfOldSegments = self.map.lastIndex
         self.queue.append(.begin(segment, content: content, lastRecord: self.nextRecord - 1))
         self.spare = .assigned
         return true
@@ -353,6 +389,7 @@ struct LogMachine: Sendable {
     }
 
     private mutating func chooseAction() -> Action? {
+        if exchange(&self.removesSpare, with: false) { return .removeSpare }
         if case .requested(let size, let ahead) = self.spare {
             self.spare = .preparing(size: size, ahead: ahead)
             return .prepareSpare(size: size)
@@ -360,11 +397,13 @@ struct LogMachine: Sendable {
         if self.manifestIsOutdated { return .saveManifest(self.manifest) }
         // Removing gigabytes takes seconds, so removals and writes take turns.
         let hasRetired = exchange(&self.hasJustRetired, with: false)
-        if let number = self.retiring.first, self.queue.isEmpty || !hasRetired || self.isClosing {
+        if let number = self.retiring.first?.number, self.queue.isEmpty || !hasRetired || self.isClosing {
             self.hasJustRetired = true
             return .retire(number)
         }
-        if case .none = self.spare, !self.cannotPrepareAhead, let last = self.segments.last, last.end > last.size / 2 {
+        if case .none = self.spare, !self.cannotPrepareAhead, !self.awaitsAllocationLimit,
+            let last = self.segments.last, last.end > last.size / 2
+        {
             self.spare = .preparing(size: self.configuration.segmentSize, ahead: true)
             return .prepareSpare(size: self.configuration.segmentSize)
         }
@@ -407,8 +446,9 @@ struct LogMachine: Sendable {
                 self.spare = .none
                 self.cannotPrepareAhead = true
             }
+        case (.removeSpare, _): break
         case (.retire(let number), .success):
-            self.retiring.removeAll { $0 == number }
+            self.retiring.removeAll { $0.number == number }
             self.cannotPrepareAhead = false
         case (.begin(let segment, _), .success):
             self.newestSegmentOnDisk = segment.number
@@ -480,12 +520,13 @@ struct LogMachine: Sendable {
                 dropped.append(slowest.key)
                 continue
             }
-            self.retiring += self.segments.lazy.map(\.number).filter { $0 < first }
+            self.retiring += self.segments.filter { $0.number < first }
             self.segments.removeAll { $0.number < first }
             self.map.truncateHead(before: first)
             self.configurations.truncateHead(before: self.map.previousIndex.next)
             return LogTruncation(
-                firstIndex: self.map.previousIndex.next, size: size, dropped: dropped, isOverdrawn: isTooLarge)
+                firstIndex: self.map.previousIndex.next, size: size, dropped: dropped, isOverdrawn: isTooLarge,
+                endOfOldSegments: self.segments.count > 1 ? self.endOfOldSegments : nil)
         }
     }
 

@@ -36,4 +36,7 @@ public struct LogTruncation: Hashable, Sendable {
     public var dropped: [LogRetention.Holder]
     /// Whether the log exceeds its maximum size because of an exempt holder.
     package var isOverdrawn = false
+    /// The index up to which checkpoints must release the entries so that only one segment remains, or `nil` if only
+    /// one does.
+    package var endOfOldSegments: LogIndex?
 }

@@ -34,8 +34,7 @@ struct LogWorker: Sendable {
         do throws(LogFileError) {
             if case .prepareSpare(let size) = action, !mayAllocate(size) {
                 // An earlier spare file may occupy the space.
-                self.spare = nil
-                try? self.fileSystem.remove(Segment.spareName)
+                try self.perform(.removeSpare)
                 guard mayAllocate(size) else { throw .reserved }
             }
             return .success(try self.perform(action))
@@ -57,6 +56,9 @@ struct LogWorker: Sendable {
                 try? self.fileSystem.remove(Segment.spareName)
                 throw error
             }
+        case .removeSpare:
+            self.spare = nil
+            try? self.fileSystem.remove(Segment.spareName)
         case .begin(let segment, let content):
             guard let file = self.spare else { preconditionFailure("a new segment needs a spare file") }
             try Self.write([content], to: file, at: 0)

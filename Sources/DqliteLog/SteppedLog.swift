@@ -95,6 +95,12 @@ package struct SteppedLog: Sendable {
     /// See ``Log/space``.
     package var space: LogSpace { self.machine.space }
 
+    /// See ``Log/footprint(needing:)``.
+    package func footprint(needing needed: LogIndex?) -> LogFootprint { self.machine.footprint(needing: needed) }
+
+    /// See ``Log/releaseSpare()``.
+    package mutating func releaseSpare() { _ = self.machine.releaseSpare() }
+
     /// See ``Log/retryAllocation()``.
     package mutating func retryAllocation() { _ = self.machine.retryAllocation() }
 
@@ -124,7 +130,7 @@ package struct SteppedLog: Sendable {
         switch action {
         case .begin(let segment, _): self.files[segment.number] = self.worker.file
         case .retire(let number): self.files[number] = nil
-        case .prepareSpare, .write, .saveManifest: break
+        case .prepareSpare, .removeSpare, .write, .saveManifest: break
         }
         self.call(self.machine.finished(result))
         return self.outcomes.list.withLock { list in

@@ -8,6 +8,19 @@ package struct Capacity: Hashable, Sendable {
     package var logIsFull = false
     /// The number of bytes by which the database files can grow, or `nil` if it is not known.
     package var files: Int?
+    /// Whether the node reserves the growth when it stores an entry. `files` then lacks that of all acknowledged
+    /// entries, and includes the space that the log can free.
+    package var reservesGrowth = false
+
+    /// The largest size that a message can carry. A node that reports it may have more.
+    package static let largestSize = (16 << 30) - 2048
 
     package init() {}
+
+    /// Returns `true` unless the node is known to lack `size` bytes for a command with this demand.
+    func hasSpace(_ size: Int, for demand: SpaceDemand) -> Bool {
+        guard demand.total > 0, let files = self.files, files < Self.largestSize else { return true }
+        // The figure of an older node includes the MiB that it must keep free.
+        return self.reservesGrowth ? files >= size : demand.isLarge || files - (1 << 20) >= size
+    }
 }

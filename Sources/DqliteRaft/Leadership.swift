@@ -25,8 +25,10 @@ struct Leadership: Sendable {
     var leaseForfeited = false
     var promotion: Promotion?
     /// Uncommitted proposals, and their total size in bytes.
-    private var uncommitted: [(index: LogIndex, size: Int)] = []
+    private var uncommitted: [(index: LogIndex, size: Int, demand: Int)] = []
     private(set) var uncommittedSize = 0
+    /// The total of their ``SpaceDemand/entry``.
+    private(set) var uncommittedDemand = 0
     var uncommittedCount: Int { self.uncommitted.count }
 
     init(firstOwnIndex: LogIndex, settings: RaftSettings) {
@@ -50,14 +52,16 @@ struct Leadership: Sendable {
         return self.roundStarts[Int(round - first.round)].instant
     }
 
-    mutating func proposed(_ entry: Entry) {
-        self.uncommitted.append((entry.index, entry.size))
+    mutating func proposed(_ entry: Entry, demand: Int) {
+        self.uncommitted.append((entry.index, entry.size, demand))
+        self.uncommittedDemand += demand
         self.uncommittedSize += entry.size
     }
 
     mutating func committed(through index: LogIndex) {
         let count = self.uncommitted.prefix { $0.index <= index }.count
         self.uncommittedSize -= self.uncommitted[..<count].reduce(0) { $0 + $1.size }
+        self.uncommittedDemand -= self.uncommitted[..<count].reduce(0) { $0 + $1.demand }
         self.uncommitted.removeFirst(count)
     }
 }

@@ -1,9 +1,11 @@
 /// Members that lack disk space, or cannot apply entries (rules 21 and 51).
 ///
 /// An entry that no majority can store blocks all later ones, including the first entry of every new leader. The leader
-/// therefore proposes only what fits into the space that the logs of a majority have already allocated.
+/// therefore proposes only what fits into the space that the logs of a majority have already allocated, and only if
+/// these nodes can reserve its growth. A report covers the entries that it acknowledges, so the leader adds the
+/// uncommitted ones.
 extension Raft {
-    /// Whether the logs of a majority have space for a command.
+    /// Whether a majority has space for a command.
     package enum Admission: Equatable, Sendable {
         case now
         /// A majority may have space once it has stored the earlier entries.
@@ -14,21 +16,27 @@ extension Raft {
     /// The space that an entry may need in the log besides its data, in bytes.
     private static let entryOverhead = 128
 
-    /// Returns whether this leader may propose a command that needs `size` bytes.
-    package func admission(of size: Int) -> Admission {
+    /// Returns whether this leader may propose a command that needs `size` bytes in the log.
+    package func admission(of size: Int, demand: SpaceDemand = SpaceDemand()) -> Admission {
         guard let leadership = self.leadership else { return .now }
         let size = size + Self.entryOverhead
         let needed = size + leadership.uncommittedSize + leadership.uncommittedCount * Self.entryOverhead
-        guard leadership.peers.contains(where: { $0.capacity.log ?? .max < needed }) else { return .now }
+        // A log that allocates a file for these entries takes it from the same disk.
+        let total = demand.total + leadership.uncommittedDemand + needed
+        guard
+            leadership.peers.contains(where: {
+                $0.capacity.log ?? .max < needed || !$0.capacity.hasSpace(total, for: demand)
+            })
+        else { return .now }
         let voters = self.configuration.voters
         var (ready, hopeful, full) = (voters.contains(self.id) ? 1 : 0, 0, [NodeID]())
         for peer in self.respondingVoters {
             let (room, isFull) = (peer.capacity.log ?? .max, peer.capacity.logIsFull)
             // A log allocates the space for an unusually large entry only when that arrives.
             let fits = room >= needed || (!isFull && leadership.uncommittedSize == 0)
-            if isFull, room < size {
+            if (isFull && room < size) || !peer.capacity.hasSpace(demand.total + size, for: demand) {
                 full.append(peer.id)
-            } else if fits, peer.match >= self.commitIndex {
+            } else if fits, peer.capacity.hasSpace(total, for: demand), peer.match >= self.commitIndex {
                 ready += 1
             } else {
                 hopeful += 1
@@ -39,13 +47,8 @@ extension Raft {
         return full.isEmpty ? .now : .never(full: full)
     }
 
-    /// The number of bytes by which the files can grow on the other voters of some majority, or `nil` if it is not
-    /// known.
-    package var spaceOnOthers: Int? {
-        let sizes = self.respondingVoters.map { $0.capacity.files ?? .max }.sorted(by: >)
-        let count = self.configuration.voters.count / 2
-        return count > 0 && sizes.count >= count && sizes[count - 1] < .max ? sizes[count - 1] : nil
-    }
+    /// The newest report of each other voter that responds.
+    package var capacities: [(id: NodeID, capacity: Capacity)] { self.respondingVoters.map { ($0.id, $0.capacity) } }
 
     /// Returns a voter that could take over from this leader now, or `nil` if there is none.
     ///

@@ -16,10 +16,10 @@ extension Raft {
 
     /// Appends an entry of the current term.
     @discardableResult
-    mutating func appendOwn(kind: Entry.Kind, data: [UInt8]) -> LogIndex {
+    mutating func appendOwn(kind: Entry.Kind, data: [UInt8], demand: Int = 0) -> LogIndex {
         let entry = Entry(index: self.log.lastIndex.next, term: self.term, kind: kind, data: data)
         self.appendToLog(entry)
-        self.leadership?.proposed(entry)
+        self.leadership?.proposed(entry, demand: demand)
         return entry.index
     }
 

@@ -8,6 +8,11 @@ extension Raft {
     /// - Returns: The index of the new entry. It is not committed yet.
     /// - Throws: An error if the command was not proposed.
     public mutating func propose(_ data: [UInt8], term: Term) throws(RaftError) -> LogIndex {
+        try self.propose(data, demand: SpaceDemand(), term: term)
+    }
+
+    /// Proposes a command, whose demand counts for later ones until it is committed.
+    package mutating func propose(_ data: [UInt8], demand: SpaceDemand, term: Term) throws(RaftError) -> LogIndex {
         self.checkInvariants()
         defer { self.checkInvariants() }
         try self.requireLeadership(term: term)
@@ -19,7 +24,7 @@ extension Raft {
         guard size == 0 || data.count <= limit - size else {
             throw .queueFull(limit: limit)
         }
-        return self.appendOwn(kind: .command, data: data)
+        return self.appendOwn(kind: .command, data: data, demand: demand.entry)
     }
 
     /// Returns the leader's state, or throws an error if this node cannot accept a proposal.

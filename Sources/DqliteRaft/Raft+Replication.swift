@@ -151,7 +151,7 @@ extension Raft {
             PeerStatus(
                 id: $0.id, match: $0.match, isRecentlyActive: $0.recentlyActive, needsSnapshot: $0.state == .snapshot,
                 isHealthy: $0.isHealthy, acknowledged: $0.acknowledgedRoundStart,
-                stored: max($0.match, $0.earlierMatch))
+                stored: max($0.match, $0.earlierMatch), isFull: $0.capacity.logIsFull && $0.capacity.log == 0)
         } ?? []
     }
 }
@@ -171,4 +171,6 @@ public struct PeerStatus: Hashable, Sendable {
     package var acknowledged: MonotonicInstant?
     /// The index of the last entry that the peer is known to have stored, even under an earlier leader.
     package var stored: LogIndex
+    /// Whether the peer stores no more entries, because its disk is full.
+    package var isFull = false
 }

@@ -39,13 +39,33 @@ struct EngineSpaceTests {
         #expect(DiskSpace(blocks: 10, freeBlocks: 3, blockSize: 512)?.free == 1536)
     }
 
-    #if os(Linux)
-        @Test func copyFitsOnFileSystemWithoutSize() throws {
-            let descriptor = open("/proc/self/status", O_RDONLY)
-            defer { close(descriptor) }
-            #expect(descriptor >= 0 && DatabaseCopy.freeSpace(tooSmallFor: 8192, on: descriptor) == nil)
+    @Test func copyFitsOnFileSystemWithoutSize() throws {
+        let engine = try TestEngine {
+            $0.freeSpace = { _ in DiskSpace(blocks: 0, freeBlocks: 0, blockSize: 4096)?.free }
         }
-    #endif
+        try engine.session().exec("CREATE TABLE t (a)")
+        #expect(try engine.dump("test").get().count == 8192)
+    }
+
+    @Test func copyLeavesTheSpaceThatIsPromisedToFiles() throws {
+        // The file and the copy each need a little more than 100 KB.
+        let engine = try self.engine(free: SpaceLedger.marginOfCopies + 150_000)
+        try engine.session().exec("CREATE TABLE t AS SELECT zeroblob(100000)")
+        #expect(failure { try engine.dump("test").get() }?.code == FailureCode.full)
+        self.disk.free.add(100_000, ordering: .relaxed)
+        _ = try engine.dump("test").get()
+    }
+
+    @Test(
+        "temporary files and spill files leave the space that is promised to others",
+        arguments: ["CREATE TEMP TABLE u AS SELECT zeroblob(9e6)", "BEGIN; CREATE TABLE u AS SELECT zeroblob(9e6)"])
+    func temporaryFiles(sql: String) throws {
+        let engine = try self.engine(free: 20 << 20) { $0.memoryPages = 16 }
+        let space = try engine.engine.space.reserve(20 << 20)
+        #expect(failure { try engine.session().exec(sql) }?.code == FailureCode.full)
+        space.release()
+        try engine.session().exec(sql)
+    }
 
     @Test func largeTransactionsOfSeveralDatabasesShareTheFreeSpace() throws {
         // Each one needs about 100 KB in its file, and as much in the log.
@@ -87,25 +107,34 @@ struct EngineSpaceTests {
         try sessions[0].exec("INSERT INTO t VALUES (zeroblob(400000))")
     }
 
-    @Test func filesGrowOnlyIfOtherVotersHaveSpace() throws {
-        let engine = try self.engine(free: 1 << 30)
+    @Test func followersAreAskedForTheGrowthOnceAndForTheWholeBatchFirst() throws {
+        let engine = try TestEngine { ($0.usesParts, $0.partPages) = ({ true }, 10) }
         let session = try engine.session()
-        try session.exec("CREATE TABLE t AS SELECT 1 AS a")
-        engine.engine.space.update(logClaim: 0, onOthers: 0)
-        let error = failure { try session.exec("INSERT INTO t VALUES (zeroblob(9000))") }
-        #expect(error?.code == FailureCode.full && error?.outcome == .notCommitted)
-        try session.exec("UPDATE t SET a = 2")
+        // Page 1, the root of the table, and 24 overflow pages.
+        try session.exec("CREATE TABLE t AS SELECT zeroblob(100000) AS a")
+        let size = 26 * 4096
+        #expect(engine.log.now.demands == [SpaceDemand(total: 2 * size), SpaceDemand(), SpaceDemand(entry: size)])
+        try session.exec("UPDATE t SET a = randomblob(100000)")
+        #expect(Array(engine.log.now.demands[3...]) == [SpaceDemand(), SpaceDemand(), SpaceDemand()])
     }
 
-    /// A follower's log stores the pages before the follower reserves their space in the file.
-    @Test func otherVotersNeedSpaceForTheEntryToo() throws {
+    @Test func leaderThatIsShortOfSpaceFreesItsLogFirst() throws {
+        let engine = try self.engine(free: 0) { [disk] in
+            $0.lacksSpace = { disk.free.store(64 << 20, ordering: .relaxed) }
+        }
+        engine.log.change { $0.footprint = LogFootprint(surplus: 64 << 20, canShrink: true) }
+        try engine.session().exec("CREATE TABLE t AS SELECT zeroblob(100000)")
+    }
+
+    @Test func checkpointsBeginAtOnceForTheOldestEntries() throws {
         let engine = try self.engine(free: 1 << 30)
-        let session = try engine.session()
-        let insert = "CREATE TABLE t AS SELECT zeroblob(100000)"
-        engine.engine.space.update(logClaim: 0, onOthers: engine.engine.space.cushion + 150_000)
-        #expect(failure { try session.exec(insert) }?.code == FailureCode.full)
-        engine.engine.space.update(logClaim: 0, onOthers: engine.engine.space.cushion + 250_000)
-        try session.exec(insert)
+        try engine.session("old").exec("CREATE TABLE t (a)")
+        let index = LogIndex(UInt64(engine.log.now.entries.count))
+        try engine.session("new").exec("CREATE TABLE t (a)")
+        engine.engine.hastenCheckpoints(through: index)
+        let end = ContinuousClock.now + .seconds(20)
+        while engine.log.now.released < index, .now < end { sched_yield() }
+        #expect(engine.log.now.released == index && engine.hasFile("old") && !engine.hasFile("new"))
     }
 
     @Test func reservationsLastUntilTheyAreUsedOrReleased() throws {

@@ -114,6 +114,49 @@ import Testing
         try log.checkRunning()
     }
 
+    @Test func surplusIsWhatTheLogCanFree() throws {
+        let disk = SimulatedDisk(seed: 1)
+        var log = try Harness(disk: disk)
+        func fileCount() -> Int { disk.files.values.count { $0.count == 8192 } }
+        for _ in 0..<50 {
+            try log.append([500])
+            log.run()
+            #expect(log.machine.footprint(needing: nil).surplus == (fileCount() - 2) * 8192)
+            #expect(log.machine.footprint(needing: nil).claim == (fileCount() == 1 ? 8192 : 0))
+        }
+        while disk.files["spare"] == nil {
+            try log.append([500])
+            log.run()
+        }
+        #expect(log.machine.footprint(needing: LogIndex(1)) == LogFootprint(canShrink: true))
+        let isReleased = log.machine.releaseSpare()
+        log.run()
+        #expect(isReleased && disk.files["spare"] == nil)
+        #expect(log.machine.footprint(needing: LogIndex(1)) == LogFootprint(surplus: -8192))
+
+        let end = try #require(log.machine.truncateHead(LogRetention(checkpoints: .zero)).endOfOldSegments)
+        #expect(log.machine.truncateHead(LogRetention(checkpoints: end.previous)).endOfOldSegments == end)
+        #expect(log.machine.truncateHead(LogRetention(checkpoints: end)).endOfOldSegments == nil)
+        #expect(log.machine.footprint(needing: nil).surplus == (fileCount() - 2) * 8192)
+        log.run()
+        // The only segment needs its successor.
+        let isReleasedAgain = log.machine.releaseSpare()
+        #expect(fileCount() == 2 && !isReleasedAgain)
+    }
+
+    @Test func logAllocatesNothingAheadBeforeItKnowsItsLimit() throws {
+        let disk = SimulatedDisk(seed: 1)
+        var configuration = Harness.small(8192)
+        configuration.awaitsAllocationLimit = true
+        var log = try Harness(disk: disk, configuration: configuration)
+        try log.append([5000])
+        log.run()
+        #expect(disk.files["spare"] == nil)
+        log.machine.awaitsAllocationLimit = false
+        log.run()
+        #expect(disk.files["spare"] != nil)
+    }
+
     @Test func failedSyncStopsAllWrites() throws {
         let disk = SimulatedDisk(seed: 1)
         var log = try Harness(disk: disk)

@@ -51,17 +51,20 @@ package enum Defect: String, CaseIterable, Sendable {
     case keepsPagesBeyondSize
     /// A snapshot leaves out databases that were deleted after its start (rule 25).
     case omitsDeletedDatabases
+    /// A follower acknowledges an entry before it has reserved the growth of the file (rule 21).
+    case reservesOnlyWhenApplied
 
     /// Defects that the model of the engine can have.
     package static let ofModels = Self.allCases.filter {
-        ![.trustsReadOnly, .skipsVerification, .keepsPagesBeyondSize, .omitsDeletedDatabases].contains($0)
+        ![.trustsReadOnly, .skipsVerification, .keepsPagesBeyondSize, .omitsDeletedDatabases, .reservesOnlyWhenApplied]
+            .contains($0)
     }
 
     /// Defects that the simulator also finds quickly if the nodes run the real engine.
     package static let ofDatabases: [Defect] = [
         .respondsBeforeCommit, .overlayBeforeOwnEntry, .opensBeforeIntent, .doneBeforeSync, .releasesTooMuch,
         .snapshotWithoutIntent, .snapshotWithoutRecord, .trustsReadOnly, .skipsVerification, .keepsPagesBeyondSize,
-        .omitsDeletedDatabases,
+        .omitsDeletedDatabases, .reservesOnlyWhenApplied,
     ]
 }
 
@@ -76,6 +79,7 @@ package enum Defect: String, CaseIterable, Sendable {
             case .skipsVerification: .skipsVerification
             case .keepsPagesBeyondSize: .keepsPagesBeyondSize
             case .omitsDeletedDatabases: .omitsDeletedDatabases
+            case .reservesOnlyWhenApplied: .reservesOnlyWhenApplied
             default: []
             }
         }

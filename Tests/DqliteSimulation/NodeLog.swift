@@ -93,8 +93,9 @@ final class NodeLog: MemberLog, @unchecked Sendable {
 
     // MARK: Space
 
-    /// The log has a disk of its own, so it claims nothing of the databases' space.
-    var space: LogSpace { LogSpace(room: self.log.space.room, failure: self.log.space.failure) }
+    var space: LogSpace { self.log.space }
+    /// The log has a disk of its own, so it neither claims nor frees space of the databases.
+    func footprint(needing needed: LogIndex?) -> LogFootprint { LogFootprint() }
     func limitAllocations(_ mayAllocate: @escaping @Sendable (Int) -> Bool) {}
     var deletionReserve: Int { self.node.plan.usesEngine ? self.node.plan.log.deletionReserve : 0 }
     func hasSpace(for size: Int) -> Bool { self.log.hasSpace(for: size) }
@@ -102,6 +103,11 @@ final class NodeLog: MemberLog, @unchecked Sendable {
     func prepare(_ size: Int, atMost duration: Duration) throws(LogError) -> Bool { try self.isPrepared(for: size) }
     func retryAllocation() { self.log.retryAllocation() }
     func truncateHead(_ retention: LogRetention) -> LogTruncation { self.log.truncateHead(retention) }
+
+    func releaseSpare() {
+        self.cluster.checks.count("waits for the growth of files")
+        self.log.releaseSpare()
+    }
 
     // MARK: Writes of the driver
 
@@ -141,8 +147,10 @@ final class NodeLog: MemberLog, @unchecked Sendable {
             let before = self.term(of: entries[0].index.previous)
             let offer: Offer = { (log, ticket) throws(LogError) in try log.append(entries, ticket: ticket) }
             let isAccepted = try self.accept(offer) { result in completion(result.map { write ?? 0 }) }
-            if isAccepted { self.cluster.checks.wrote(entries, termBefore: before) }
-            return isAccepted
+            guard isAccepted else { return false }
+            self.cluster.checks.wrote(entries, termBefore: before)
+            (self.node.database as? EngineDatabase)?.checkSpace(for: entries)
+            return true
         }
     }
 

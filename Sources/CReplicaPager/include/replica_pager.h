@@ -79,6 +79,19 @@ typedef struct rp_quota rp_quota;
 /// - limit: The maximum size in bytes. A statement that needs more fails with SQLITE_FULL.
 rp_quota *rp_quota_create(int64_t limit);
 void rp_quota_release(rp_quota *quota);
+
+/// The source of the disk space for temporary files, and for the spill files of transactions on the overlay. A file
+/// reserves its space in steps of 1 MiB. Its first step is free, so that rows can be deleted on a full disk.
+typedef struct rp_disk {
+    void *context;
+    /// Returns a reservation of `size` bytes, or NULL if the disk has no space.
+    void *(*reserve)(void *context, int64_t size);
+    /// Ends a reservation, or the use of the context.
+    void (*release)(void *object);
+} rp_disk;
+
+/// Lets the files of a quota reserve their space. Call this at most once, before a database uses the quota.
+void rp_quota_set_disk(rp_quota *quota, rp_disk disk);
 /// Returns the current size of the files, in bytes.
 int64_t rp_quota_used(rp_quota *quota);
 /// Returns `true` if a write on this thread has failed because of a quota since the last call.

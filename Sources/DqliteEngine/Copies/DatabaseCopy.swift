@@ -26,10 +26,21 @@ public final class DatabaseCopy: Sendable {
         self.name = database.name
         self.size = snapshot.size
         self.pool = pool
-        self.descriptor = try Self.createFile(in: directory, size: snapshot.size)
+        let space: SpaceLedger.Reservation
+        do {
+            space = try database.parts.space.reserve(snapshot.size, leaving: SpaceLedger.marginOfCopies)
+        } catch {
+            throw EngineError(
+                code: FailureCode.full,
+                message: "there is not enough disk space for a copy of the database in \(directory), where the node "
+                    + "keeps \(SpaceLedger.marginOfCopies >> 20) MiB in reserve: "
+                    + error.text(for: "it", on: "the node"))
+        }
+        self.descriptor = try Self.createFile(in: directory)
         var offset = 0
         try snapshot.read { bytes throws(EngineError) in
             try Self.write(bytes, to: self.descriptor, at: offset)
+            space.use(bytes.count)
             offset += bytes.count
         }
     }
@@ -83,30 +94,13 @@ public final class DatabaseCopy: Sendable {
 
     /// Creates a file and removes its name, so that the system deletes the file when it is closed. A crash between
     /// these two steps leaves a file that the engine ignores, because its name has one of SQLite's suffixes.
-    private static func createFile(in directory: String, size: Int) throws(EngineError) -> CInt {
+    private static func createFile(in directory: String) throws(EngineError) -> CInt {
         var path = Array("\(directory)/copy-XXXXXX-journal".utf8CString)
         let descriptor = path.withUnsafeMutableBufferPointer { mkstemps($0.baseAddress!, 8) }
         guard descriptor >= 0 else { throw self.failure("create") }
         path.withUnsafeBufferPointer { _ = unlink($0.baseAddress!) }
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-        if let free = self.freeSpace(tooSmallFor: size, on: descriptor) {
-            close(descriptor)
-            throw EngineError(
-                code: FailureCode.full,
-                message: "there is not enough disk space for a copy of the database, which has \(size) bytes; the "
-                    + "node has \(free >> 20) MiB free in \(directory), and keeps \(self.reserve >> 20) MiB in reserve")
-        }
         return descriptor
-    }
-
-    /// The disk space that must remain free after a copy, in bytes. The log needs disk space too.
-    private static let reserve = 256 << 20
-
-    /// Returns the number of free bytes on the disk of a file if a copy of `size` bytes would need too many of them, or
-    /// `nil` if there is enough space.
-    package static func freeSpace(tooSmallFor size: Int, on descriptor: CInt) -> Int? {
-        guard let free = DiskSpace(of: descriptor)?.free else { return nil }
-        return free < size + self.reserve ? free : nil
     }
 
     private static func write(_ bytes: UnsafeRawBufferPointer, to descriptor: CInt, at offset: Int) throws(EngineError)

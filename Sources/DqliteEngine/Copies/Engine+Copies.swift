@@ -51,9 +51,6 @@ extension Engine {
         begin(after: .success(()))
     }
 
-    /// See ``EngineConfiguration/lacksSpace``.
-    package func lacksSpace() { self.configuration.lacksSpace() }
-
     /// Copies a database with all its committed changes into a temporary file. `completion` is called on a thread of
     /// the engine.
     ///

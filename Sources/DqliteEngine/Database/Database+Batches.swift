@@ -99,13 +99,20 @@ extension Database {
     /// - Returns: `true` if the next one may be proposed immediately.
     private func propose(_ next: Cut) -> Bool {
         var cut = next
-        let command = cut.command.take() ?? FramesCommand.bytes(of: cut.part, of: cut.batch, in: self.name)
+        var command = cut.command.take()
         do throws(ProposalRejection) {
             // A batch records the term of its overlay, so that pages from one term are never proposed in another.
             guard self.isOfItsTerm(cut) else { throw .notLeader }
+            if cut.part.isFirst, command == nil { try self.reserveSpace(for: cut.batch) }
+            command = command ?? FramesCommand.bytes(of: cut.part, of: cut.batch, in: self.name)
             guard let command else { throw .failed("cannot read the pages of a large transaction from the disk") }
-            if cut.part.isFirst, next.command == nil { try self.reserveSpace(for: cut.batch) }
-            try self.parts.replicator.propose(command, term: cut.term) { [cut] in self.completed(cut, $0) }
+            let completion = { @Sendable [cut] in self.completed(cut, $0) }
+            if let disks = self.parts.disks {
+                let demand = self.demand(of: cut.part, of: cut.batch)
+                try disks.propose(command, demand: demand, term: cut.term, completion: completion)
+            } else {
+                try self.parts.replicator.propose(command, term: cut.term, completion: completion)
+            }
             self.state.withLock { $0.unfinishedTerm = cut.part.isLast ? nil : cut.term }
             self.usedLog(command.count, isLast: cut.part.isLast)
             return true
@@ -298,7 +305,7 @@ extension Database {
             self.definitions.applied(schemaVersion: UnsafeRawPointer(header + 40).loadUnaligned(as: UInt32.self))
         }
         self.noteExistence()
-        self.recordSize(Int(self.pager.statistics.pages))
+        self.recordSize(Int(self.pager.statistics.pages), at: index)
         self.notifyWatchers(of: pages, part)
         let idleLimit = self.parts.configuration.checkpointIdleLimit
         let (now, digest) = (self.parts.clock.now, self.pager.digest)

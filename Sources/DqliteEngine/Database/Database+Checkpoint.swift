@@ -142,6 +142,10 @@ extension Database {
             try? self.checkDamage()
             return false
         }
+        guard self.parts.space.allowsCheckpoint(of: DatabaseKey(self.name)) else {
+            self.pager.endBackfill(isComplete: false)
+            return false
+        }
         let (index, digest) = (LogIndex(target), self.pager.backfillDigest)
         do throws(ReplicationFailure) {
             // An earlier attempt that failed may have written this record already. Do not write it again, because disk

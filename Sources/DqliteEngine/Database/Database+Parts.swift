@@ -98,7 +98,7 @@ extension Database {
         }
         guard let parts else { return try self.obstacle(ResultCode(SQLITE_NOMEM), at: index) }
         if !parts.isOwn, parts.last < index {
-            if let obstacle = try self.add(pages, to: parts.batch, at: index) { return obstacle }
+            if let obstacle = try self.add(pages, of: part, to: parts.batch, at: index) { return obstacle }
             self.state.withLock { $0.parts?.last = index }
         }
         guard part.isLast else { return nil }
@@ -107,8 +107,17 @@ extension Database {
     }
 
     /// Copies pages into a batch. If the disk is full, uses memory up to its limit.
-    private func add(_ pages: [rp_page_image], to batch: Batch, at index: LogIndex) throws(EngineError) -> Obstacle? {
-        var code = batch.add(pages, maySpill: true)
+    private func add(_ pages: [rp_page_image], of part: Part, to batch: Batch, at index: LogIndex) throws(EngineError)
+        -> Obstacle?
+    {
+        var code: ResultCode
+        do throws(SpaceLedger.Shortage) {
+            let space = try self.parts.space.reserveSpill(of: part, pages: pages.count, at: index)
+            code = batch.add(pages, maySpill: true)
+            space?.use(.max)
+        } catch {
+            code = ResultCode(SQLITE_FULL)
+        }
         if code.value == SQLITE_FULL {
             self.parts.configuration.lacksSpace()
             guard self.pager.statistics.memory < self.parts.configuration.hardMemoryLimit else {

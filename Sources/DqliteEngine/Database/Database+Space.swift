@@ -9,12 +9,20 @@ struct SpaceClaim {
     var pages = 0
     /// The space in the log for the parts of a large batch that are not proposed yet.
     var log: SpaceLedger.Reservation?
+    /// The time since which batches have waited for the log to free space.
+    var waitingSince: Instant?
 }
 
 /// Reserves disk space for batches (rule 21).
 extension Database {
-    /// Throws an error unless this node and a majority have space for a batch, both in the log and in the file. The log
-    /// itself allocates the space for a small one.
+    /// How long a batch waits for the log to free space.
+    private static let reclaimingLimit = Duration.seconds(2)
+
+    /// Returns the size in bytes that a file must reach. That of a deleted database disappears instead.
+    static func fileSize(pages: Int) -> Int { pages > 1 ? pages * Int(RP_PAGE_SIZE) : 0 }
+
+    /// Throws an error unless this node has space for a batch, both in the log and in the file. The log itself
+    /// allocates the space for a small one.
     func reserveSpace(for batch: Batch) throws(ProposalRejection) {
         let (configuration, pages) = (self.parts.configuration, batch.commitSize)
         // A deletion leaves a single page.
@@ -32,45 +40,72 @@ extension Database {
             throw .noSpace("too many pages wait for \(self.path), which the node cannot write")
         }
         let (size, isLarge) = (batch.pageCount * Int(RP_PAGE_SIZE), batch.pageCount > configuration.memoryPages)
-        do throws(SpaceLedger.Shortage) {
-            try self.claim.withLock { claim throws(SpaceLedger.Shortage) in
-                guard pages != claim.pages || isLarge else { return }
+        try self.claim.withLock { claim throws(ProposalRejection) in
+            guard pages != claim.pages || isLarge else { return }
+            do throws(SpaceLedger.Shortage) {
                 claim.log = try self.parts.space.reserve(
-                    file: self.path, size: pages * Int(RP_PAGE_SIZE), batchSize: size, isLarge: isLarge)
-                claim.pages = pages
+                    file: DatabaseKey(self.name), size: Self.fileSize(pages: pages), logSize: isLarge ? size : 0)
+                (claim.pages, claim.waitingSince) = (pages, nil)
+            } catch {
+                let now = self.parts.clock.now
+                claim.waitingSince = error.isTemporary ? claim.waitingSince ?? now : nil
+                if let since = claim.waitingSince, now - since < Self.reclaimingLimit { throw .queueFull }
+                throw .noSpace(error.text(for: "the transaction"))
             }
-        } catch {
-            if !error.isOnOthers { configuration.lacksSpace() }
-            throw .noSpace(error.text(for: "the transaction"))
         }
-        // The others owe their files as much as this node does, and have no spill file yet.
+        // Older nodes owe their files as much as this node does, and have no spill file yet.
         if isLarge, let shortage = configuration.shortageOnOthers(self.parts.space.promised + size) {
             throw .noSpace(shortage)
         }
     }
 
+    /// Returns the space that a follower needs for a part of a batch.
+    func demand(of part: Part, of batch: Batch) -> SpaceDemand {
+        let (configuration, pageSize) = (self.parts.configuration, Int(RP_PAGE_SIZE))
+        #if PlantedDefects
+            if configuration.defects.contains(.reservesNoSpace) { return SpaceDemand() }
+        #endif
+        // The growth of a batch in flight counts twice, which only makes this one wait for it.
+        let committed = self.exists ? Self.fileSize(pages: Int(self.pager.statistics.pages)) : 0
+        let growth = max(0, Self.fileSize(pages: batch.commitSize) - committed)
+        let spill = self.parts.space.spill(of: part, pages: (batch.pageCount + part.count - 1) / part.count)
+        let spilled = max(0, batch.pageCount - configuration.memoryPages) * pageSize
+        // The log can remove no part before the last one has arrived.
+        let pinned = part.count > 1 && growth + spilled > 0 ? batch.pageCount * pageSize : 0
+        let total = part.isFirst ? growth + (part.count > 1 ? spilled : 0) + pinned : 0
+        #if PlantedDefects
+            if configuration.defects.contains(.reservesOnlyWhenApplied) {
+                return SpaceDemand(total: total, isLarge: spilled > 0)
+            }
+        #endif
+        return SpaceDemand(entry: spill + (part.isLast ? growth : 0), total: total, isLarge: spilled > 0)
+    }
+
     /// Records that the log has accepted a part of a batch.
-    func usedLog(_ size: Int, isLast: Bool) { self.claim.withLock { $0.log?.use(isLast ? .max : size) } }
+    func usedLog(_ size: Int, isLast: Bool) { self.claim.withLock { $0.log?.release(isLast ? .max : size) } }
 
     /// Reduces the claim to what the committed view needs, unless a batch may still be committed.
     func releaseUnusedSpace() {
         self.claim.withLock { claim in
             guard self.state.withLock({ $0.inFlight == 0 && $0.held == nil }) else { return }
             claim.log = nil
-            self.record(self.exists ? Int(self.pager.statistics.pages) : 0, in: &claim)
+            self.record(self.exists ? Int(self.pager.statistics.pages) : 0, at: nil, in: &claim)
         }
     }
 
     /// Records the size of the database in pages, whether or not the disk has the space.
-    func recordSize(_ pages: Int) { self.claim.withLock { self.record(pages, in: &$0) } }
+    ///
+    /// - Parameter index: The applied entry that has set the size, if any.
+    func recordSize(_ pages: Int, at index: LogIndex? = nil) {
+        self.claim.withLock { self.record(pages, at: index, in: &$0) }
+    }
 
-    private func record(_ pages: Int, in claim: inout SpaceClaim) {
+    private func record(_ pages: Int, at index: LogIndex?, in claim: inout SpaceClaim) {
         #if PlantedDefects
             if self.parts.configuration.defects.contains(.reservesNoSpace) { return }
         #endif
         guard exchange(&claim.pages, with: pages) != pages else { return }
-        // The file of a deleted database disappears, so it would lack its page forever.
-        self.parts.space.record(file: self.path, size: pages > 1 ? pages * Int(RP_PAGE_SIZE) : 0)
+        self.parts.space.record(file: DatabaseKey(self.name), size: Self.fileSize(pages: pages), at: index)
     }
 }
 

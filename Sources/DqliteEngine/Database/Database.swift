@@ -14,6 +14,8 @@ struct EngineParts: Sendable {
     let checkpointPool: WorkerPool
     let clock: AlarmClock
     let replicator: any Replicator
+    /// The same object, if it knows about disks.
+    let disks: (any ReplicatorWithDisks)?
     let checkpointGate = CheckpointGate()
     let temporaryFiles: TemporaryFiles
     let sessionMemory: SessionMemory

@@ -10,10 +10,19 @@ final class TemporaryFiles: @unchecked Sendable {
     /// Whether a statement may exceed the limit by twice the size of its database.
     let growsWithDatabase: Bool
 
-    init(limit: Int, growsWithDatabase: Bool = false) {
+    /// - Parameter space: Provides the disk space for these files, and for the spill files of open transactions.
+    init(limit: Int, growsWithDatabase: Bool = false, space: SpaceLedger) {
         // Leave room for the growth.
         self.quota = rp_quota_create(Int64(min(limit, .max / 2)))
         self.growsWithDatabase = growsWithDatabase
+        guard let quota else { return }
+        let disk = rp_disk(
+            context: Unmanaged.passRetained(space).toOpaque(),
+            reserve: { context, size in
+                let space = Unmanaged<SpaceLedger>.fromOpaque(context!).takeUnretainedValue()
+                return (try? space.reserve(Int(size))).map { Unmanaged.passRetained($0).toOpaque() }
+            }, release: { Unmanaged<AnyObject>.fromOpaque($0!).release() })
+        rp_quota_set_disk(quota, disk)
     }
 
     deinit { rp_quota_release(self.quota) }

@@ -150,7 +150,6 @@ final class Uploads: Sendable {
         do {
             space = try engine.space.reserve((piece.replaces ? 3 : 4) * Int(piece.size))
         } catch {
-            engine.lacksSpace()
             throw .rejected(FailureCode.full, error.text(for: "the import"))
         }
         var first = piece
@@ -205,7 +204,7 @@ final class Uploads: Sendable {
             self.logger.warn(ofMissing: record.keys(missingIn: definitions.record), in: name)
             guard let engine = self.engines.engine else { throw .isReceiving }
             // The transaction reserves its own space.
-            file.space.use(.max)
+            file.space.release()
             engine.importDatabase(
                 name, from: path, replacing: file.first.replaces, interruption: file.interruption, definitions: record
             ) { result in

@@ -1,4 +1,5 @@
 package import DqliteEngine
+package import DqliteRaft
 package import DqliteThreads
 import Synchronization
 
@@ -6,6 +7,8 @@ import Synchronization
 package protocol DriverEngine: AnyObject, Sendable {
     /// The account of the disk's free space, or `nil` while there is no engine.
     var space: SpaceLedger? { get }
+    /// Begins the checkpoints that let the log remove the entries up to `index`. Does not block.
+    func hastenCheckpoints(through index: LogIndex)
     /// Lets the engine finish its transactions. Does not block.
     ///
     /// - Parameter completion: Receives `true` if they have ended within `limit`.
@@ -26,6 +29,8 @@ final class EngineSlot: Sendable {
 
 extension EngineSlot: DriverEngine {
     var space: SpaceLedger? { self.engine?.space }
+
+    func hastenCheckpoints(through index: LogIndex) { self.engine?.hastenCheckpoints(through: index) }
 
     func pauseWrites(atMost limit: Duration, on threads: ThreadOwner, completion: @escaping @Sendable (Bool) -> Void) {
         if !threads.start({ completion(self.engine?.pause(atMost: limit) ?? false) }) { completion(false) }

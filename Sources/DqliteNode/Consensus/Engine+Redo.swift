@@ -8,6 +8,20 @@ extension Engine {
     package func recover(from log: any MemberLog, through last: LogIndex, patience: Duration = .seconds(3)) throws {
         let isRedone = try self.redo(log, through: last, patience: patience)
         if isRedone, self.recoveryTarget <= last { try self.finishRecovery() }
+        self.reserveSpace(forEntriesOf: log, after: isRedone ? last : self.appliedIndex)
+    }
+
+    /// Reserves the space for the entries that the node may have acknowledged before it started (rule 21).
+    private func reserveSpace(forEntriesOf log: any MemberLog, after applied: LogIndex) {
+        var next = max(applied.next, log.firstIndex)
+        // If the entries are damaged, the log stops and reports that itself.
+        while next <= log.lastIndex, let entries = try? log.entries(in: next...log.lastIndex, maximumSize: 4 << 20),
+            let last = entries.last
+        {
+            _ = self.space.store(entries, urgency: { _ in .certain }, applied: applied, mayWait: true)
+            next = last.index.next
+        }
+        self.space.truncate(after: log.lastIndex)
     }
 
     /// Applies all entries up to an index that is known to be committed, because the database files may lack the pages

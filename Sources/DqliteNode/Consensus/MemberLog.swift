@@ -17,7 +17,9 @@ package protocol MemberLog: AnyObject, Sendable {
     func hasSpace(for size: Int) -> Bool
     func isPrepared(for size: Int) throws(LogError) -> Bool
     func prepare(_ size: Int, atMost duration: Duration) throws(LogError) -> Bool
+    func footprint(needing needed: LogIndex?) -> LogFootprint
     func retryAllocation()
+    func releaseSpare()
     func limitAllocations(_ mayAllocate: @escaping @Sendable (Int) -> Bool)
 
     /// Performs a step, which may block on disk I/O.

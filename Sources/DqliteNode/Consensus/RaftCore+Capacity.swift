@@ -1,4 +1,4 @@
-import DqliteEngine
+package import DqliteEngine
 package import DqliteLog
 package import DqliteRaft
 
@@ -8,6 +8,16 @@ extension RaftCore {
     struct Shortages {
         var log = SpaceShortage()
         var apply = ApplyWatch()
+        /// The number of bytes by which the database files can grow now, or `nil` if it is not known.
+        var files: Int?
+        /// How long the next entry has waited for the space that it needs besides the log, or `nil` if it does not.
+        var entryWait: Duration?
+        /// The last entry when the next one became overdue, or zero if none is.
+        var overdueIndex = LogIndex.zero
+        /// Whether the node has reported an overdue entry since it last had plenty of space.
+        var isReported = false
+        /// Whether the last truncation of the log was for a full disk.
+        var freesLog = false
         /// The time since which the database files have had little space.
         var lowSince: MonotonicInstant?
         /// The time since which a command has waited for the logs of other voters, although all entries are committed.
@@ -21,18 +31,27 @@ extension RaftCore {
     /// How long a leader tries to free space by removing old entries before it transfers its leadership.
     private static let reclaimingTime = Duration.milliseconds(500)
 
+    /// How long an entry waits for old segments to go before the log gives up its next file, before the entry is
+    /// overdue, and before the node reports that its log cannot grow.
+    private static let entryWaits: (spare: Duration, overdue: Duration, full: Duration) = (
+        .milliseconds(500), .seconds(1), .seconds(2)
+    )
+
     /// Whether the database files cannot grow.
-    var filesAreFull: Bool { self.raft.capacity.files.map { $0 < self.settings.fullSpace } ?? false }
+    var filesAreFull: Bool { self.shortages.files.map { $0 < self.settings.fullSpace } ?? false }
 
     /// Records the space that the node has. Call this before ``nextWork(now:)``, so that no acknowledgment promises
     /// space that its entries occupy.
     ///
-    /// - Parameter files: The number of bytes by which the database files can grow, or `nil` if it is not known.
-    package mutating func note(_ log: LogSpace, forFiles files: Int?) {
+    /// - Parameters:
+    ///   - files: See `SpaceLedger.available`.
+    ///   - offered: See `SpaceLedger.offered`.
+    package mutating func note(_ log: LogSpace, forFiles files: Int?, offered: Int? = nil) {
         let isBlocked = self.shortages.log.exists && self.storage.isStalled
         self.raft.capacity.log = isBlocked ? 0 : log.room
         self.raft.capacity.logIsFull = isBlocked || log.failure != nil
-        self.raft.capacity.files = files
+        (self.raft.capacity.files, self.raft.capacity.reservesGrowth) = (offered, true)
+        self.shortages.files = files
         if let failure = log.failure {
             // A follower rejects nothing, because the leader sends only entries that fit.
             guard log.room < self.settings.fullSpace, !self.shortages.log.exists else { return }
@@ -40,6 +59,39 @@ extension RaftCore {
         } else if !self.storage.isStalled, self.shortages.log.end() {
             self.actions.notices.append(.logCanGrow)
         }
+    }
+
+    /// Returns what happens to an entry of the next step if the disk has no space for its pages.
+    package func urgency(of entry: Entry) -> SpaceLedger.Urgency {
+        // The engine has reserved the space for the entries of this leader.
+        if entry.term == self.leadingTerm { return .certain }
+        if entry.index <= self.shortages.overdueIndex { return .overdue }
+        return entry.index <= self.raft.commitIndex ? .committed : .ordinary
+    }
+
+    /// Records for how many entries of the next step the node has reserved space. The others wait, so the node does not
+    /// acknowledge them, and frees its log meanwhile.
+    ///
+    /// - Returns: `true` if the log may perform the step. Otherwise, ask for the next step again.
+    package mutating func reserved(_ count: Int, of total: Int) -> Bool {
+        guard count == 0 else {
+            self.shortages.entryWait = nil
+            if count < total { self.storage.shortenNextStep(to: count) }
+            return count == total
+        }
+        let waited = self.shortages.entryWait ?? .zero
+        self.shortages.entryWait = waited
+        self.truncateBecauseFull()
+        if waited >= Self.entryWaits.spare { self.actions.releasesSpare = true }
+        if waited >= Self.entryWaits.overdue {
+            self.shortages.overdueIndex = self.raft.lastIndex
+            if !exchange(&self.shortages.isReported, with: true) { self.actions.notices.append(.filesCannotGrow) }
+        }
+        if waited >= Self.entryWaits.full, self.shortages.log.rejected(1) {
+            self.actions.notices.append(.logCannotGrow("the disk has no space for the pages of the next entry"))
+        }
+        self.storage.rejected()
+        return false
     }
 
     /// Delivers the committed entries after `index` again; see ``Applier/continueRedo(after:)``.
@@ -50,9 +102,9 @@ extension RaftCore {
         command.count + 16 + (Entry.freesSpace(command) ? 0 : self.settings.deletionReserve)
     }
 
-    /// Throws an error unless the logs of a majority have allocated space for a command.
-    mutating func admit(_ command: [UInt8], now: MonotonicInstant) throws(ProposalRejection) {
-        switch self.raft.admission(of: self.space(for: command)) {
+    /// Throws an error unless a majority has space for a command.
+    mutating func admit(_ command: [UInt8], demand: SpaceDemand, now: MonotonicInstant) throws(ProposalRejection) {
+        switch self.raft.admission(of: self.space(for: command), demand: demand) {
         case .now: self.shortages.waitingSince = nil
         case .later(let full):
             // The commit timeout limits the wait for earlier entries.
@@ -60,21 +112,24 @@ extension RaftCore {
             let since = self.shortages.waitingSince ?? now
             self.shortages.waitingSince = since
             guard now - since >= Self.admissionLimit else { throw .queueFull }
-            if !full.isEmpty { throw self.noSpace(on: full) }
-        case .never(let full): throw self.noSpace(on: full)
+            if !full.isEmpty { throw self.noSpace(on: full, for: demand) }
+        case .never(let full): throw self.noSpace(on: full, for: demand)
         }
     }
 
-    private func noSpace(on nodes: [NodeID]) -> ProposalRejection {
+    private func noSpace(on nodes: [NodeID], for demand: SpaceDemand) -> ProposalRejection {
         let addresses = nodes.map { self.raft.configuration[$0]?.address ?? "node \($0)" }
-        return .noSpace("no space left for the log on " + addresses.joined(separator: " and "))
+        let purpose = demand.total > 0 ? "the log or the databases" : "the log"
+        return .noSpace("no space left for \(purpose) on " + addresses.joined(separator: " and "))
     }
 
     /// Frees space, reports an engine that waits, and lets a voter without such problems take over.
     mutating func tickCapacity(now: MonotonicInstant) {
-        self.actions.spaceOnOthers = self.raft.spaceOnOthers
-        let isLow = self.raft.capacity.files.map { $0 < self.settings.lowSpace } ?? false
+        if !self.storage.isStalled { (self.shortages.entryWait, self.shortages.overdueIndex) = (nil, .zero) }
+        if let waited = self.shortages.entryWait { self.shortages.entryWait = waited + self.settings.raft.tickInterval }
+        let isLow = self.shortages.files.map { $0 < self.settings.lowSpace } ?? false
         self.shortages.lowSince = isLow ? self.shortages.lowSince ?? now : nil
+        if !isLow, self.shortages.entryWait == nil { self.shortages.isReported = false }
         if isLow || self.raft.capacity.logIsFull { self.truncateBecauseFull() }
         #if PlantedDefects
             if self.raft.defects.contains(.leadsWithoutApplying) { return }

@@ -15,6 +15,8 @@ extension RaftCore {
         for peer in self.raft.peers {
             // Its snapshot holds the entries that it needs.
             if peer.needsSnapshot, !self.throttle.isCatchingUp(peer.id, now: now) { continue }
+            // It may stay full for ever, and must not fill this node's disk too.
+            if peer.isFull, self.shortages.log.exists { continue }
             if let lastContact = self.lastContact[peer.id], now - lastContact < self.settings.memberTimeout {
                 retention.holders[.follower(peer.id)] = peer.match
             }
@@ -41,6 +43,7 @@ extension RaftCore {
 
     /// Records that the log has removed entries.
     package mutating func truncated(_ truncation: LogTruncation, now: MonotonicInstant) {
+        if self.shortages.freesLog { self.actions.checkpointsThrough = truncation.endOfOldSegments }
         let retention = self.retention(now: now)
         let isBehind = retention.exempt.contains { retention.holders[$0] ?? self.released < self.released }
         if self.throttle.truncated(truncation, isBehind: isBehind, now: now) {

@@ -123,8 +123,10 @@ package struct RaftCore: Sendable {
         package var notices: [Notice] = []
         /// Whether a tick has passed.
         package var hasTicked = false
-        /// After a tick, the number of bytes by which files can grow on enough other voters, or `nil` if unknown.
-        package var spaceOnOthers: Int?
+        /// Begin the checkpoints that release the entries up to this index, because the disk is full.
+        package var checkpointsThrough: LogIndex?
+        /// Whether the log must give up the file that it has allocated ahead.
+        package var releasesSpare = false
     }
 
     /// An event for the node's operator.
@@ -138,6 +140,8 @@ package struct RaftCore: Sendable {
         /// The log cannot grow, usually because the disk is full. The text says why.
         case logCannotGrow(String)
         case logCanGrow
+        /// The disk has no space for the pages of an entry from the leader.
+        case filesCannotGrow
         /// The node does not apply its committed entries. The text says why.
         case cannotApply(String)
         case appliesAgain
@@ -312,7 +316,7 @@ package struct RaftCore: Sendable {
         if self.mayTruncate {
             self.mayTruncate = false
             work.retention = self.retention(now: now)
-            self.isDiskFull = false
+            self.shortages.freesLog = exchange(&self.isDiskFull, with: false)
         }
         if let softState = ready.softState { self.roleChanged(softState, &work) }
         if hasNewMembers {
@@ -552,13 +556,14 @@ package struct RaftCore: Sendable {
 
     /// Proposes a command. The log must have space for it: see ``sizeToPrepare(for:term:)``.
     package mutating func propose(
-        _ command: [UInt8], term: Term, now: MonotonicInstant, completion: @escaping Committed
+        _ command: [UInt8], demand: SpaceDemand = SpaceDemand(), term: Term, now: MonotonicInstant,
+        completion: @escaping Committed
     ) throws(ProposalRejection) {
-        try self.admit(command, now: now)
+        try self.admit(command, demand: demand, now: now)
         guard self.throttle.admits(command.count, now: now) else { throw .queueFull }
         self.stall.lastWaitForSpace = nil
         do throws(RaftError) {
-            let index = try self.raft.propose(command, term: term)
+            let index = try self.raft.propose(command, demand: demand, term: term)
             self.preparedSize += command.count + 16
             self.proposedSize += command.count
             self.proposals.append(

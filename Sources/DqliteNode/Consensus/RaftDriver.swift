@@ -14,7 +14,7 @@ import Synchronization
 /// leaves the event to the driver's thread, because it must not block.
 ///
 /// The simulator starts no threads. It calls ``begin(_:)`` instead of ``start(_:)``, and then ``step(isDue:)``.
-package final class RaftDriver: Replicator {
+package final class RaftDriver: ReplicatorWithDisks {
     /// Callbacks of the driver to its node. They are called on any thread and must not block.
     package struct Delegate: Sendable {
         /// Called with the reason when the node has to stop.
@@ -101,7 +101,6 @@ package final class RaftDriver: Replicator {
         }
         var settings = settings
         settings.deletionReserve = log.deletionReserve
-        log.limitAllocations { [weak engines] in engines?.space?.allowsLog($0) ?? true }
         self.core = Mutex(RaftCore(raft: raft, settings: settings, now: now))
         self.published = Mutex(ClusterView())
         #if PlantedDefects
@@ -130,6 +129,7 @@ package final class RaftDriver: Replicator {
 
     /// Performs the first work.
     package func begin(_ engine: any ApplierEngine) {
+        self.log.limitAllocations { [weak engines = self.engines] in engines?.space?.allowsLog($0) ?? true }
         // Damage that a reader finds fails no write, so an idle node would not notice it otherwise.
         self.log.whenDamaged { [weak self] in self?.inbox.append(.failed($0.description)) }
         self.transport.whenUnreachable { [weak self] in self?.inbox.append(.unreachable($0)) }
@@ -250,7 +250,8 @@ package final class RaftDriver: Replicator {
     /// - Parameter mayWait: Whether writes may block on disk I/O. Otherwise, some may be left to the driver's thread.
     private func performWork(_ core: inout RaftCore, now: MonotonicInstant, mayWait: Bool) {
         core.handle(.applied(self.applier.applied), now: now)
-        core.note(self.log.space, forFiles: self.engines.space?.available)
+        let space = self.space
+        core.note(self.log.space, forFiles: space?.available, offered: space?.offered)
         while let work = core.nextWork(now: now) {
             self.delegate.willPerform?(work, core.raft)
             #if PlantedDefects
@@ -269,11 +270,18 @@ package final class RaftDriver: Replicator {
         self.lease.publish(core)
     }
 
-    /// Passes Raft's writes to the log, as long as it has space.
+    /// Passes Raft's writes to the log, as long as the disk has space for them and for their pages.
     private func write(_ core: inout RaftCore, mayWait: Bool) {
         self.durableLimit.store(core.storage.durableLimit.rawValue, ordering: .releasing)
         guard core.storage.isStalled else { return }
         while let step = core.storage.nextStep, mayWait || self.log.isPrompt(step) {
+            if case .truncate(let index) = step { self.space?.truncate(after: index) }
+            if case .append(let entries, _) = step, let space = self.space {
+                let count = space.store(
+                    entries, urgency: { core.urgency(of: $0) }, applied: self.settledIndex, mayWait: mayWait)
+                guard let count else { break }
+                guard core.reserved(count, of: entries.count) else { continue }
+            }
             let result = Result { () throws(LogError) in
                 try self.log.perform(step) { [weak self] result in
                     switch result {
@@ -290,6 +298,14 @@ package final class RaftDriver: Replicator {
             #endif
         }
         self.durableLimit.store(core.storage.durableLimit.rawValue, ordering: .releasing)
+    }
+
+    /// The ledger of the node's disk, or `nil` while there is no engine.
+    var space: SpaceLedger? { self.engines.space }
+
+    /// The last applied entry, unless the log still has entries of another leader at its index.
+    private var settledIndex: LogIndex {
+        min(self.applier.applied, LogIndex(self.durableLimit.load(ordering: .acquiring)))
     }
 
     // MARK: Actions
@@ -321,12 +337,14 @@ package final class RaftDriver: Replicator {
         }
         if let failure = actions.failure { self.delegate.failed(failure) }
         if actions.mayReplaceData { self.delegate.mayReplaceData() }
+        if let index = actions.checkpointsThrough { self.engines.hastenCheckpoints(through: index) }
+        if actions.releasesSpare { self.log.releaseSpare() }
         guard actions.hasTicked else { return }
         #if PlantedDefects
             if self.defect == .leaseJudgedAtTick { self.planted.withLock { $0.lastTick = self.now } }
         #endif
         self.freshness.tick(applied: self.applier.applied, leader: self.leaderToAsk)
-        self.engines.space?.update(logClaim: self.log.space.claim, onOthers: actions.spaceOnOthers)
+        self.space?.update(applied: self.settledIndex)
         if self.ticks.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.ticksPerAllocation) {
             self.log.retryAllocation()
         }
@@ -342,6 +360,15 @@ package final class RaftDriver: Replicator {
 
     package func propose(
         _ command: [UInt8], term: Term,
+        completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
+    ) throws(ProposalRejection) {
+        try self.propose(command, demand: SpaceDemand(), term: term, completion: completion)
+    }
+
+    package func footprint(needing needed: LogIndex?) -> LogFootprint { self.log.footprint(needing: needed) }
+
+    package func propose(
+        _ command: [UInt8], demand: SpaceDemand, term: Term,
         completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
     ) throws(ProposalRejection) {
         while true {
@@ -361,7 +388,7 @@ package final class RaftDriver: Replicator {
                     } catch {
                         throw core.rejection(because: error, size: size, now: now)
                     }
-                    try core.propose(command, term: term, now: now, completion: completion)
+                    try core.propose(command, demand: demand, term: term, now: now, completion: completion)
                 } catch {
                     rejection = error
                 }

@@ -33,6 +33,8 @@ package struct RaftStorage: Sendable {
     private(set) var isSuspended = false
     /// The maximum size of the entries in one step, in bytes.
     private let maximumBatchSize: Int
+    /// The maximum number of entries in the next step that has any.
+    private var maximumCount = Int.max
 
     package init(maximumBatchSize: Int = 32 << 20) { self.maximumBatchSize = maximumBatchSize }
 
@@ -71,8 +73,11 @@ package struct RaftStorage: Sendable {
             size += entry.data.count + 16
             return size <= self.maximumBatchSize
         }.count
-        return max(1, count)
+        return max(1, min(count, self.maximumCount))
     }
+
+    /// Limits the next step to its first entries.
+    package mutating func shortenNextStep(to count: Int) { self.maximumCount = count }
 
     /// Records that the log has accepted the next step.
     package mutating func accepted() {
@@ -85,6 +90,7 @@ package struct RaftStorage: Sendable {
             write.truncateFrom = nil
         } else {
             let count = self.batchCount(of: write.entries)
+            self.maximumCount = .max
             guard count < write.entries.count else {
                 self.waiting.removeFirst()
                 return

@@ -25,11 +25,12 @@ extension DqliteNode {
                     continuation.resume(with: copy.map { ($0, permit) })
                 }
             }
-            try file.checkSpace(for: copy.size)
+            let ledger = self.member.withLock { $0 }?.engines.space
+            let space = try await Self.blocking { try file.reserve(copy.size, in: ledger) }
             var offset = 0
             repeat {
                 try Task.checkCancellation()
-                offset += try await copy.write(to: file, at: offset)
+                offset += try await copy.write(to: file, at: offset, using: space)
             } while offset < copy.size
             withExtendedLifetime(permit) {}
         } catch let error as EngineError {
@@ -46,7 +47,9 @@ extension DqliteNode {
 
 extension DumpSource {
     /// Copies the bytes from `offset` on to a file. Returns the number of bytes.
-    fileprivate func write(to file: PartialFile, at offset: Int) async throws -> Int {
+    fileprivate func write(to file: PartialFile, at offset: Int, using space: SpaceLedger.Reservation?) async throws
+        -> Int
+    {
         try await withCheckedThrowingContinuation { continuation in
             // The closure runs on a thread of the engine, which may wait for the disk.
             self.read(at: offset, count: 1 << 20) { part in
@@ -54,6 +57,7 @@ extension DumpSource {
                     with: Result {
                         let part = try part.get()
                         try part.withUnsafeBytes { try file.write($0, at: offset) }
+                        space?.use(part.count)
                         return part.count
                     })
             }

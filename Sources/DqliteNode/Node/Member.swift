@@ -62,8 +62,9 @@ final class Member: Sendable {
         self.maximumMessageSize = configuration.raft.maximumEntrySize + (1 << 20)
         self.directory = directory
         self.logger = logger
-        let log = try Log(
-            directory: directory.log, archive: configuration.logArchive, configuration: configuration.log)
+        var logSettings = configuration.log
+        logSettings.awaitsAllocationLimit = true
+        let log = try Log(directory: directory.log, archive: configuration.logArchive, configuration: logSettings)
         self.log = log
         if log.tornBytes > 0 {
             logger.notice(

@@ -47,8 +47,19 @@ package final class PartialFile: Sendable {
     package func discard() { if Self.isFile(self.descriptor, at: self.temporaryPath) { unlink(self.temporaryPath) } }
 
     /// Throws an error if a file of `size` bytes would fill the disk.
-    func checkSpace(for size: Int) throws(DqliteNodeError) {
-        guard let free = DatabaseCopy.freeSpace(tooSmallFor: size, on: self.descriptor) else { return }
+    ///
+    /// - Returns: The reservation for the file, if it is on the disk of the ledger.
+    func reserve(_ size: Int, in space: SpaceLedger?) throws(DqliteNodeError) -> SpaceLedger.Reservation? {
+        if let space, space.covers(self.descriptor) {
+            do {
+                return try space.reserve(size, leaving: SpaceLedger.marginOfCopies)
+            } catch {
+                throw DqliteNodeError(.backup, "cannot write \(self.path): " + error.text(for: "it", on: "the disk"))
+            }
+        }
+        guard let free = DiskSpace(of: self.descriptor)?.free, free < size + SpaceLedger.marginOfCopies else {
+            return nil
+        }
         throw DqliteNodeError(
             .backup, "cannot write \(self.path): it needs \(size) bytes, but the disk has only \(free) free bytes")
     }

@@ -278,6 +278,7 @@ extension RoundMark {
     private static let allowsRepair: UInt64 = 8
     private static let cannotApply: UInt64 = 16
     private static let logIsFull: UInt64 = 32
+    private static let reservesGrowth: UInt64 = 64
     /// The positions of two sizes in the flags. Each has 24 bits: one more than the size in KiB, or zero if unknown.
     private static let shifts: (log: UInt64, files: UInt64) = (16, 40)
     private static let sizeMask: UInt64 = 0xff_ffff
@@ -292,6 +293,7 @@ extension RoundMark {
             var capacity = Capacity()
             capacity.cannotApply = self.flags & Self.cannotApply != 0
             capacity.logIsFull = self.flags & Self.logIsFull != 0
+            capacity.reservesGrowth = self.flags & Self.reservesGrowth != 0
             (capacity.log, capacity.files) = (size(at: Self.shifts.log), size(at: Self.shifts.files))
             return capacity
         }
@@ -299,6 +301,7 @@ extension RoundMark {
             func bits(_ size: Int?) -> UInt64 { size.map { min(UInt64(clamping: $0 >> 10) + 1, Self.sizeMask) } ?? 0 }
             if newValue.cannotApply { self.flags |= Self.cannotApply }
             if newValue.logIsFull { self.flags |= Self.logIsFull }
+            if newValue.reservesGrowth { self.flags |= Self.reservesGrowth }
             self.flags |= bits(newValue.log) << Self.shifts.log | bits(newValue.files) << Self.shifts.files
         }
     }

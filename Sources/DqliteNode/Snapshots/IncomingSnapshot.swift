@@ -48,6 +48,7 @@ final class IncomingSnapshot: SnapshotStorage {
         var names: Set<[UInt8]> = []
         var size = 0
         var isOver = false
+        var reservation: SpaceLedger.Reservation?
     }
 
     private struct OpenFile {
@@ -69,19 +70,25 @@ final class IncomingSnapshot: SnapshotStorage {
     private let directory: DataDirectory
     private let metadata: SnapshotMetadata
     private let maximumDatabases: Int
+    private let space: SpaceLedger?
     private let step: InstallationStepHook
     private let state = Mutex(State())
 
     /// Creates the directory for the files.
     ///
-    /// - Throws: ``SnapshotError/Code/rejected`` if another snapshot is being received or installed.
+    /// - Parameters:
+    ///   - size: The expected size of all files, in bytes.
+    ///   - space: The ledger that provides the disk space, or `nil` if the caller has reserved it.
+    /// - Throws: ``SnapshotError/Code/rejected`` if another snapshot is being received or installed, and
+    ///   ``SnapshotError/Code/disk`` if the files do not fit.
     init(
-        in directory: DataDirectory, metadata: SnapshotMetadata, maximumDatabases: Int,
-        step: @escaping InstallationStepHook = { _ in }
+        in directory: DataDirectory, metadata: SnapshotMetadata, maximumDatabases: Int, size: UInt64 = 0,
+        space: SpaceLedger? = nil, step: @escaping InstallationStepHook = { _ in }
     ) throws(SnapshotError) {
         self.directory = directory
         self.metadata = metadata
         self.maximumDatabases = maximumDatabases
+        self.space = space
         self.step = step
         guard mkdir(directory.incoming, 0o700) == 0 else {
             if errno == EEXIST { throw SnapshotError(.rejected, "another snapshot is being received") }
@@ -93,6 +100,7 @@ final class IncomingSnapshot: SnapshotStorage {
                 throw SnapshotError(.rejected, "another snapshot is being installed")
             }
             try SnapshotFiles.makeDirectory(directory.incoming + SnapshotInstallation.files)
+            try self.change { state throws(SnapshotError) in try self.reserve(Int(clamping: size), in: &state) }
         } catch {
             self.discard()
             throw error
@@ -123,10 +131,23 @@ final class IncomingSnapshot: SnapshotStorage {
             guard state.names.count <= self.maximumDatabases else {
                 throw SnapshotError(.limit, "the snapshot has more than \(self.maximumDatabases) databases")
             }
+            // The file may have grown since the offer.
+            try self.reserve(size, in: &state)
             try step(.beginFile(name))
             let path = "\(self.directory.incoming)\(SnapshotInstallation.files)/\(name)"
             state.file = OpenFile(
                 name: name, path: path, descriptor: try SnapshotFiles.create(path), size: size)
+        }
+    }
+
+    /// Makes sure that at least `size` bytes are reserved.
+    private func reserve(_ size: Int, in state: inout State) throws(SnapshotError) {
+        guard let space = self.space, size > state.reservation?.rest ?? 0 else { return }
+        state.reservation = nil
+        do {
+            state.reservation = try space.reserve(min(size, 1 << 48))
+        } catch {
+            throw SnapshotError(.disk, error.text(for: "the snapshot", on: "its receiver"))
         }
     }
 
@@ -142,6 +163,7 @@ final class IncomingSnapshot: SnapshotStorage {
             }
             try step(.writeFile(file.name))
             try SnapshotFiles.write(bytes, to: file.descriptor, at: file.offset, path: file.path)
+            state.reservation?.use(bytes.count)
             file.offset += bytes.count
             if file.offset - file.synced >= Self.syncInterval {
                 try SnapshotFiles.sync(file.descriptor, path: file.path)
@@ -176,6 +198,7 @@ final class IncomingSnapshot: SnapshotStorage {
             guard state.file == nil, newest == newestIntent else {
                 throw SnapshotError(.malformed, "the end of the snapshot does not match its files")
             }
+            state.reservation = nil
             return state.databases
         }
         let installation = SnapshotInstallation(
@@ -221,6 +244,7 @@ final class IncomingSnapshot: SnapshotStorage {
     func discard() {
         self.state.withLock { state in
             if let file = state.file.take() { close(file.descriptor) }
+            state.reservation = nil
             guard !state.isOver else { return }
             state.isOver = true
             // If this fails, the node cannot receive another snapshot until a restart removes the files.

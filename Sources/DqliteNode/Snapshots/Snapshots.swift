@@ -166,9 +166,13 @@ package final class Snapshots: Sendable {
                     decision.succeed(())
                 })
         }
-        let receiver = SnapshotReceiver(
-            directory: member.directory, settings: self.settings, threads: self.disk, step: self.step, accept: accept
-        ) { result in
+        let open = { @Sendable (offer: SnapshotOffer) throws(SnapshotError) in
+            try IncomingSnapshot(
+                in: member.directory, metadata: offer.metadata, maximumDatabases: self.settings.maximumDatabases,
+                size: offer.size, space: member.driver.space, step: self.step)
+        }
+        let receiver = SnapshotReceiver(settings: self.settings, threads: self.disk, open: open, accept: accept) {
+            result in
             switch result {
             case .success(let installation):
                 // If the member has ended, the next start finds the snapshot and installs it.

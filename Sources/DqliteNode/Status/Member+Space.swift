@@ -4,17 +4,19 @@ import DqliteRaft
 import DqliteThreads
 
 extension Member {
-    /// Returns why no majority of the voters can store `size` more bytes, or `nil` if one can or this is not known.
-    /// Blocks for up to 3 seconds.
+    /// Asks the voters that do not report their space to Raft, as those of release 0.4.0, about a large transaction.
+    /// If it filled their disks halfway, they could not even store the entry that discards it.
     ///
-    /// If a large transaction filled their disks halfway, they could not even store the entry that discards it.
+    /// - Returns: Why no majority can store `size` more bytes, or `nil` if one can or this is not known. If there are
+    ///   such voters, the call blocks for up to 3 seconds.
     func shortageOnOthers(of size: Int) -> String? {
-        let (configuration, now) = (self.driver.view.configuration, MonotonicInstant.now)
-        let responding = self.driver.inspect { $0.lastContact }.filter { id, contact in
-            configuration.isVoter(id) && now - contact < .seconds(2)
+        let configuration = self.driver.view.configuration
+        let voters = self.driver.inspect { $0.raft.capacities }
+        let addresses = voters.filter { !$0.capacity.reservesGrowth }.compactMap { self.transport.address(of: $0.id) }
+        let able = voters.count { voter in
+            voter.capacity.reservesGrowth && voter.capacity.files ?? .max >= min(size, Capacity.largestSize)
         }
-        let addresses = responding.keys.compactMap(self.transport.address(of:))
-        guard !addresses.isEmpty else { return nil }
+        guard !addresses.isEmpty, able < configuration.voters.count / 2 else { return nil }
         let reports = Monitor<[NodeReport]?>(nil)
         let isAsking = self.tasks.start {
             let found = await self.reports(of: addresses)
@@ -23,7 +25,7 @@ extension Member {
         guard isAsking else { return nil }
         return Self.shortage(
             of: size, in: reports.wait(atMost: .seconds(3)) { $0 } ?? [],
-            dispensable: addresses.count - configuration.voters.count / 2,
+            dispensable: able + addresses.count - configuration.voters.count / 2,
             segmentSize: self.configuration.storage.logSegmentSize)
     }
 

@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 /// An in-memory log. The test decides which entries are committed and which are lost.
-final class MemoryReplicator: Replicator {
+final class MemoryReplicator: ReplicatorWithDisks {
     typealias Completion = @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
 
     struct State {
@@ -26,6 +26,9 @@ final class MemoryReplicator: Replicator {
         var holdsLease = true
         /// Whether another node has become the leader without this node's knowledge.
         var isReplaced = false
+        /// The demand of each proposal.
+        var demands: [SpaceDemand] = []
+        var footprint = LogFootprint()
     }
 
     private let state = Mutex(State())
@@ -67,6 +70,15 @@ final class MemoryReplicator: Replicator {
         }
         engine.skip(index)
         engine.lead(in: term)
+    }
+
+    func footprint(needing needed: LogIndex?) -> LogFootprint { self.state.withLock { $0.footprint } }
+
+    func propose(_ command: [UInt8], demand: SpaceDemand, term: Term, completion: @escaping Completion)
+        throws(ProposalRejection)
+    {
+        self.state.withLock { $0.demands.append(demand) }
+        try self.propose(command, term: term, completion: completion)
     }
 
     func propose(_ command: [UInt8], term: Term, completion: @escaping Completion) throws(ProposalRejection) {

@@ -19,8 +19,10 @@ import Testing
         return node
     }
 
-    private func rejection(of size: Int, by node: CoreOfVoter) -> ProposalRejection? {
-        do { try node.propose(size: size) } catch { return error as? ProposalRejection }
+    private func rejection(of size: Int, demand: SpaceDemand = SpaceDemand(), by node: CoreOfVoter)
+        -> ProposalRejection?
+    {
+        do { try node.propose(size: size, demand: demand) } catch { return error as? ProposalRejection }
         return nil
     }
 
@@ -105,6 +107,82 @@ import Testing
         node.core.note(LogSpace(room: 4_000_000), forFiles: 0)
         _ = node.run(seconds: 1)
         #expect((node.core.transfer != nil) == (space > 0))
-        #expect(node.core.raft.spaceOnOthers == space)
+    }
+
+    @Test func leaderCountsTheGrowthOfUncommittedEntriesOnce() {
+        let node = self.leader(others: [Self.second, Self.third]) { ($0.files, $0.reservesGrowth) = (250_000, true) }
+        let growth = SpaceDemand(entry: 100_000)
+        node.received = node.core.raft.lastIndex
+        #expect((0..<2).map { _ in self.rejection(of: 100, demand: growth, by: node) } == [nil, nil])
+        // New reports that do not acknowledge these entries change nothing.
+        _ = node.run(ticks: 3)
+        #expect(self.rejection(of: 100, demand: growth, by: node) == .queueFull)
+        node.received = nil
+        for id in [Self.second, Self.third] { node.capacities[id]?.files = 50_000 }
+        _ = node.run(ticks: 3)
+        let text = "no space left for the log or the databases on node-2 and node-3"
+        #expect(self.rejection(of: 100, demand: growth, by: node) == .noSpace(text))
+        #expect(self.rejection(of: 100, demand: SpaceDemand(entry: 40_000), by: node) == nil)
+        #expect(self.rejection(of: 100_000, by: node) == nil)
+    }
+
+    @Test func olderVotersAndVeryLargeDisksAreNotTakenForFull() {
+        let old = self.leader(others: [Self.second, Self.third]) { $0.files = 2 << 20 }
+        #expect(self.rejection(of: 100, demand: SpaceDemand(entry: 1 << 20), by: old) != nil)
+        #expect(self.rejection(of: 100, demand: SpaceDemand(total: 1 << 30, isLarge: true), by: old) == nil)
+        let large = self.leader(others: [Self.second, Self.third]) {
+            ($0.files, $0.reservesGrowth) = (Capacity.largestSize, true)
+        }
+        #expect(self.rejection(of: 100, demand: SpaceDemand(total: 40 << 30, isLarge: true), by: large) == nil)
+    }
+
+    /// Returns a follower that has no space for the last two of entries 2 to 4.
+    private func follower() -> (node: CoreOfVoter, run: (_ ticks: Int) -> [String]) {
+        let node = CoreOfVoter()
+        node.reserves = { $0.index < LogIndex(3) && $1 == .ordinary }
+        let request = AppendEntries(
+            term: Term(1), previousIndex: LogIndex(1), previousTerm: Term(1), leaderCommit: LogIndex(1),
+            entries: (2...4).map { Entry(index: LogIndex($0), term: Term(1), data: [0]) })
+        func run(ticks: Int) -> [String] {
+            (0..<ticks).flatMap { _ in
+                node.handle(.message(.appendEntries(request), from: Self.second))
+                return node.run(ticks: 1)
+            }
+        }
+        return (node, run)
+    }
+
+    private func acknowledged(by node: CoreOfVoter) -> LogIndex? {
+        node.sent.compactMap { if case .appendEntriesResult(let result) = $0 { result.lastLogIndex } else { nil } }
+            .max()
+    }
+
+    @Test func followerAcknowledgesOnlyWhatItHasReservedAndFreesItsLog() {
+        let (node, run) = self.follower()
+        #expect(run(3) == [] && node.retention?.holders == [:] && !node.hasReleasedSpare)
+        #expect(node.core.storage.nextStep == nil && node.storedIndex == LogIndex(2))
+        #expect(run(30) == ["filesCannotGrow", "the log cannot grow"] && node.hasReleasedSpare)
+        #expect(self.acknowledged(by: node) ?? .zero < LogIndex(3))
+        node.reserves = { _, _ in true }
+        #expect(run(2) == ["the log can grow"] && self.acknowledged(by: node) == LogIndex(4))
+    }
+
+    @Test func entriesAreOverdueAfterOneSecond() {
+        let (node, run) = self.follower()
+        node.reserves = { $0.index < LogIndex(3) || $1 == .overdue }
+        _ = run(8)
+        #expect(node.storedIndex == LogIndex(2))
+        _ = run(8)
+        #expect(self.acknowledged(by: node) == LogIndex(4))
+    }
+
+    @Test func leaderWithFullLogKeepsNoEntriesForFullFollower() {
+        let node = self.leader(others: [Self.second]) { ($0.log, $0.logIsFull) = (0, true) }
+        node.handle(.diskIsFull)
+        _ = node.run(ticks: 1)
+        #expect(node.retention?.holders[.follower(Self.second)] != nil)
+        node.core.cannotGrow(by: 1 << 20, because: Self.full)
+        _ = node.run(ticks: 1)
+        #expect(node.retention?.holders.keys.sorted() == [.follower(Self.third)])
     }
 }

@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteLog
 import DqliteRaft
 import Synchronization
@@ -35,6 +36,10 @@ final class CoreOfVoter {
     /// The capacities that the other voters report.
     var capacities: [NodeID: Capacity] = [:]
     var hasSpace = true
+    /// Returns `true` if the node can reserve the space for the pages of an entry.
+    var reserves: (Entry, SpaceLedger.Urgency) -> Bool = { _, _ in true }
+    /// Whether the log was told to give up its next file.
+    private(set) var hasReleasedSpare = false
     /// Whether the engine applies committed entries.
     var applies = true
     /// Whether accepted entries become durable.
@@ -65,10 +70,14 @@ final class CoreOfVoter {
             raft: raft, settings: RaftCore.Settings(raft: settings, commitTimeout: .seconds(5)), now: self.now)
     }
 
+    var storedIndex: LogIndex { self.log.lastIndex }
+
     func handle(_ event: RaftCore.Event) { self.core.handle(event, now: self.now) }
 
-    func propose(size: Int = 8) throws {
-        try self.core.propose([UInt8](repeating: 0, count: size), term: self.core.raft.term, now: self.now) { _ in }
+    func propose(size: Int = 8, demand: SpaceDemand = SpaceDemand()) throws {
+        try self.core.propose(
+            [UInt8](repeating: 0, count: size), demand: demand, term: self.core.raft.term, now: self.now
+        ) { _ in }
     }
 
     /// Lets time pass, and returns descriptions of the notices.
@@ -81,6 +90,7 @@ final class CoreOfVoter {
             let actions = self.core.takeActions(now: self.now)
             for done in actions.done { done() }
             self.abandoned = actions.abandonsSnapshotsBefore
+            self.hasReleasedSpare = self.hasReleasedSpare || actions.releasesSpare
             notices += actions.notices.map(Self.text)
             if let failure = actions.failure { self.failures.append(failure) }
         }
@@ -108,6 +118,8 @@ final class CoreOfVoter {
             self.core.finishedStep(.success(()))
             return true
         }
+        let count = entries.prefix { self.reserves($0, self.core.urgency(of: $0)) }.count
+        guard self.core.reserved(count, of: entries.count) else { return true }
         guard self.hasSpace else {
             let error = LogFileError(.create, file: "segment", code: 28, reason: "no space", isDiskFull: true)
             self.core.finishedStep(.failure(.noSpace(error)))

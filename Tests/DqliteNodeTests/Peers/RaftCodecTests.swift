@@ -119,12 +119,13 @@ import Testing
         var message = Message.appendEntriesResult(AppendEntriesResult(term: Term(2), lastLogIndex: .zero))
         (message.report.capacity.cannotApply, message.report.capacity.logIsFull) = (true, true)
         (message.report.capacity.log, message.report.capacity.files) = (3000, .max)
+        message.report.capacity.reservesGrowth = true
         let frame = try #require(RaftCodec.frames(of: message, allocator: ByteBufferAllocator()).first)
-        #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_0030)
+        #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_0070)
         guard case .round(let mark) = try RaftCodec.message(frame) else {
             throw SnapshotError(.malformed, "the report is missing")
         }
-        (message.report.capacity.log, message.report.capacity.files) = (2048, (16 << 30) - 2048)
+        (message.report.capacity.log, message.report.capacity.files) = (2048, Capacity.largestSize)
         #expect(mark.report == message.report)
     }
 

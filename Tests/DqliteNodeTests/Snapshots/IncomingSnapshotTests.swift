@@ -2,6 +2,7 @@ import DqliteRaft
 import Foundation
 import Testing
 
+@testable import DqliteEngine
 @testable import DqliteNode
 
 /// The receiver of a snapshot rejects invalid messages and writes nothing outside its directory.
@@ -19,6 +20,27 @@ import Testing
 
     private func code(_ body: () throws -> Void) -> SnapshotError.Code? {
         #expect(throws: SnapshotError.self, performing: body)?.code
+    }
+
+    @Test func snapshotHoldsItsSpaceUntilItIsWrittenOrDiscarded() throws {
+        let follower = try SnapshotFollower()
+        #expect(try follower.open() == nil)
+        let directory = try #require(follower.directory)
+        let node = SpaceLedger.Node(freeSpace: { 3 << 20 }, now: { .now })
+        let space = SpaceLedger(directory: directory.databases, memoryPages: 16, node: node)
+        func receive(_ size: UInt64) throws -> IncomingSnapshot {
+            try IncomingSnapshot(in: directory, metadata: self.metadata, maximumDatabases: 2, size: size, space: space)
+        }
+        #expect(self.code { _ = try receive(3 << 20) } == .disk)
+        let snapshot = try receive(10_000)
+        try snapshot.beginFile("a", size: 4000)
+        try [UInt8](repeating: 0, count: 4000).withUnsafeBytes { try snapshot.write($0, at: 0) }
+        try snapshot.endFile(intent: .zero)
+        #expect(space.promised == 6000)
+        // A file has grown since the offer.
+        #expect(self.code { try snapshot.beginFile("b", size: 3 << 20) } == .disk)
+        snapshot.discard()
+        #expect(space.promised == 0)
     }
 
     @Test(

@@ -36,29 +36,15 @@ extension EngineDatabase {
     /// Returns all pages of a database's committed view.
     private func content(of name: String) -> [UInt8]? {
         guard let engine = self.engine else { return nil }
-        var content: [UInt8]?
-        let box = Box()
-        engine.copy(database: name) { result in
-            switch result {
-            case .success(let copy): copy.read(at: 0, count: copy.size) { box.result = $0 }
-            case .failure(let error): box.result = .failure(error)
+        do {
+            return try engine.content(of: DatabaseKey(name))
+        } catch {
+            if error.code == FailureCode.databaseNotFound { return [] }
+            if !self.host.isDamaged || engine.damage.isEmpty {
+                self.cluster.checks.report("node \(self.number) cannot read \(name): \(error)")
             }
+            return nil
         }
-        while box.result == nil, let job = engine.takeJob(.readers) { job() }
-        if box.result == nil { engine.ring() }
-        switch box.result {
-        case .success(let bytes): content = bytes
-        case .failure(let error) where error.code == FailureCode.databaseNotFound: content = []
-        case .failure where self.host.isDamaged && !engine.damage.isEmpty: break
-        case .failure(let error): self.cluster.checks.report("node \(self.number) cannot read \(name): \(error)")
-        case nil: self.cluster.checks.report("node \(self.number) does not finish reading \(name)")
-        }
-        return content
-    }
-
-    /// `@unchecked Sendable`: A simulation runs one event at a time.
-    private final class Box: @unchecked Sendable {
-        var result: Result<[UInt8], EngineError>?
     }
 
     func difference(at committed: LogIndex) -> String? {

@@ -44,6 +44,7 @@ final class ModelDatabase: NodeDatabase, ApplierEngine, @unchecked Sendable {
     var plan: Plan { self.node.plan }
     var files: DatabaseFiles { self.node.host.files }
     var space: SpaceLedger? { nil }
+    func hastenCheckpoints(through index: LogIndex) {}
     var isOpen: Bool { self.view.isOpen && !self.isClosed }
 
     func check() { if self.view.isOpen { self.cluster.checks.opened(self.view, on: self.node.id) } }

@@ -292,7 +292,8 @@ struct  Dqlite__RoundMark
    * and bit 3 means that the damaged receiver may now replace its data. For AppendEntriesResult, bit 4 means that
    * the sender cannot apply its next entry, and bit 5 that its log cannot allocate more space. Bits 16 to 39 are the
    * space that its log has allocated, and bits 40 to 63 the space by which its databases can grow. Each is one more
-   * than the size in KiB, or zero if it is not known.
+   * than the size in KiB, or zero if it is not known. Bit 6 means that the sender reserves the growth of an entry
+   * before it acknowledges the entry. The second size then excludes that growth, and includes what its log can free.
    */
   uint64_t flags;
   /*

@@ -42,8 +42,7 @@ final class StagedPages: @unchecked Sendable {
             unlink(self.path)
             self.descriptor = descriptor
         }
-        guard let descriptor, DatabaseCopy.freeSpace(tooSmallFor: size, on: descriptor) == nil else { return false }
-        self.reservation = try? space.reserve(size)
+        self.reservation = try? space.reserve(size, leaving: SpaceLedger.marginOfCopies)
         return self.reservation != nil
     }
 
