@@ -98,7 +98,9 @@ static bool put_transaction(rp_database *database, rp_main_file *file, uint32_t 
     uint32_t first = overlay->captured + 1;
     // Skip the first two frames, but only of larger transactions, so that the defect does not show immediately.
     if (RP_DEFECT == DEFECT_CAPTURE_MISSES_FRAME && mxFrame > first + 2) first += 2;
-    bool may_free = rp_snapshot_advance(overlay, &file->snapshot);
+    batch->last_sequence = file->commits.last = ++database->sequence;
+    if (file->commits.first == 0) file->commits.first = database->sequence;
+    bool may_free = rp_snapshot_advance(overlay, &file->snapshot, database->sequence);
     if (RP_DEFECT == DEFECT_FREES_UNDER_SNAPSHOTS) may_free = true;
     for (uint32_t i = first; i <= mxFrame; i++) {
         uint32_t superseded = put_frame(batch, i, rp_view_frame(overlay, i));
@@ -107,7 +109,6 @@ static bool put_transaction(rp_database *database, rp_main_file *file, uint32_t 
     batch->nPage = rp_wal_index_header(&overlay->index).nPage;
     batch->transactions++;
     batch->position = rp_position(overlay->current, mxFrame);
-    batch->last_sequence = ++database->sequence;
     return true;
 }
 

@@ -22,7 +22,7 @@
 #define DEFECT_COMMITTED_MARKS_IGNORED 1
 #define DEFECT_OVERLAY_MARKS_IGNORED 2
 #define DEFECT_CAPTURE_MISSES_FRAME 3
-#define DEFECT_GATE_DOES_NOT_WAIT 4
+#define DEFECT_GATE_MISSES_UNCAPTURED 4
 #define DEFECT_BACKFILL_PAST_LIMIT 5
 #define DEFECT_CHANGE_COUNTER_RESET 6
 #define DEFECT_SHED_PAST_BACKFILL 7
@@ -32,7 +32,7 @@
 #define RP_DEFECT DEFECT_NONE
 #endif
 // Microseconds to wait between the end of a transaction and its capture. Tests use this to provoke the race that
-// `rp_connection_gate` prevents.
+// `rp_snapshot_open` allows for.
 #ifndef RP_CAPTURE_DELAY
 #define RP_CAPTURE_DELAY 0
 #endif
@@ -179,11 +179,13 @@ typedef struct rp_view {
     uint8_t wal_header[WAL_HDRSIZE];
     rp_half halves[2];
 
-    pthread_mutex_t mutex; // guards the next four members
+    pthread_mutex_t mutex; // guards the next six members
     rp_half *current;      // changes only while the apply mutex is held, too
     rp_main_file *connections;
     rp_snapshot *snapshots;
     bool is_write_locked;
+    uint64_t sequence;          // of the newest captured transaction of an overlay
+    uint64_t sequence_position; // where that transaction ends
 
     // Only for an overlay:
     atomic_bool doomed;
@@ -221,15 +223,16 @@ static inline bool rp_view_is_doomed(rp_view *view) {
 struct rp_snapshot {
     const rp_half *half; // NULL while it is not open
     uint64_t position;
+    uint64_t sequence; // of its newest transaction, on an overlay; it remains when the snapshot closes
     rp_snapshot *next, **link;
 };
 
 #define NO_SNAPSHOT UINT64_MAX
 
 void rp_snapshot_open(rp_view *view, rp_snapshot *snapshot);
-void rp_snapshot_close(rp_view *view, rp_snapshot *snapshot);   // it need not be open
-bool rp_snapshot_advance(rp_view *view, rp_snapshot *snapshot); // returns `true` if it is the only one
-uint64_t rp_oldest_snapshot(rp_view *view);                     // its position, or NO_SNAPSHOT
+void rp_snapshot_close(rp_view *view, rp_snapshot *snapshot); // it need not be open
+bool rp_snapshot_advance(rp_view *view, rp_snapshot *snapshot, uint64_t sequence);
+uint64_t rp_oldest_snapshot(rp_view *view); // its position, or NO_SNAPSHOT
 bool rp_has_snapshot_in(rp_view *view, const rp_half *half);
 bool rp_is_in_transaction_locked(rp_view *view); // the caller holds the view's mutex
 
@@ -303,6 +306,7 @@ struct rp_main_file {
     bool may_block;
     uint32_t reads_left; // pages that statements may still read while `may_block` is false
     bool would_block;
+    rp_commits commits;
     rp_read_record record;
     uint8_t version[16]; // bytes 24 to 39 of page 1, as this connection last read them
     rp_read_ahead ahead;

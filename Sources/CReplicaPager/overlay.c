@@ -1,8 +1,6 @@
 // The overlay, on which the transactions of one term run before they are replicated. It shares its pages with the
 // committed view.
 
-#include <sched.h>
-
 #include "internal.h"
 
 // MARK: Building
@@ -58,6 +56,8 @@ static int build(rp_database *database, rp_view *overlay, uint64_t start) {
         nPage = database->uncut->nPage;
     }
     overlay->captured = frame;
+    overlay->sequence = database->sequence;
+    overlay->sequence_position = rp_position(half, frame);
     overlay->last_frame = half->base + MAXIMUM_FRAMES - (nBackfill - committed->current->base);
     rp_view_switch(overlay, frame, nPage);
     return SQLITE_OK;
@@ -131,24 +131,19 @@ void rp_overlay_doom(rp_database *database) {
 
 // MARK: Gates and limits
 
-// SQLite first publishes the header of a transaction. The transaction is captured and numbered later, when SQLite
-// releases the WRITE lock. Wait for the capture. Otherwise, a reader that has seen the transaction could get the number
-// of the previous one.
 int rp_connection_gate(sqlite3 *connection, uint64_t *sequence) {
     rp_main_file *file = rp_main_file_of(connection);
     if (file == NULL || file->view->kind != RP_OVERLAY) return SQLITE_MISUSE;
-    rp_view *overlay = file->view;
-    rp_database *database = overlay->database;
-    for (;;) {
-        pthread_mutex_lock(&database->overlay_mutex);
-        bool is_doomed = rp_view_is_doomed(overlay);
-        bool is_captured = overlay->captured >= rp_wal_index_mxFrame(&overlay->index);
-        *sequence = database->sequence;
-        pthread_mutex_unlock(&database->overlay_mutex);
-        if (is_doomed) return RP_NOT_LEADER;
-        if (is_captured || RP_DEFECT == DEFECT_GATE_DOES_NOT_WAIT) return SQLITE_OK;
-        sched_yield();
-    }
+    *sequence = file->snapshot.sequence;
+    return rp_view_is_doomed(file->view) ? RP_NOT_LEADER : SQLITE_OK;
+}
+
+rp_commits rp_connection_take_commits(sqlite3 *connection) {
+    rp_main_file *file = rp_main_file_of(connection);
+    if (file == NULL) return (rp_commits){0};
+    rp_commits commits = file->commits;
+    file->commits = (rp_commits){0};
+    return commits;
 }
 
 // Returns the last committed position that a backfill may copy without changing what the overlay's snapshots see. A

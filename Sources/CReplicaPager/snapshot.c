@@ -12,10 +12,16 @@ static uint64_t newest_position(rp_view *view) {
 
 // SQLite reads the header of the WAL-index, acquires a READ lock, and starts again unless the header is still the same
 // (walTryBeginRead). The header at the time of the lock is therefore exactly that of the snapshot.
+//
+// SQLite first publishes the header of a transaction. The transaction is captured and numbered later, when SQLite
+// releases the WRITE lock. A snapshot that opens in between contains it, and no other can get the next number.
 void rp_snapshot_open(rp_view *view, rp_snapshot *snapshot) {
     RP_REQUIRE(snapshot->half == NULL);
     pthread_mutex_lock(&view->mutex);
-    *snapshot = (rp_snapshot){view->current, newest_position(view), view->snapshots, &view->snapshots};
+    uint64_t position = newest_position(view);
+    bool has_uncaptured = position > view->sequence_position && RP_DEFECT != DEFECT_GATE_MISSES_UNCAPTURED;
+    uint64_t sequence = view->sequence + (has_uncaptured ? 1 : 0);
+    *snapshot = (rp_snapshot){view->current, position, sequence, view->snapshots, &view->snapshots};
     if (snapshot->next != NULL) snapshot->next->link = &snapshot->next;
     view->snapshots = snapshot;
     pthread_mutex_unlock(&view->mutex);
@@ -30,10 +36,12 @@ void rp_snapshot_close(rp_view *view, rp_snapshot *snapshot) {
     pthread_mutex_unlock(&view->mutex);
 }
 
-// Records that a writer sees the transaction that it has just committed.
-bool rp_snapshot_advance(rp_view *view, rp_snapshot *snapshot) {
+// Numbers the transaction that a writer has just committed, and records that the writer sees it. Returns `true` if no
+// other snapshot is open.
+bool rp_snapshot_advance(rp_view *view, rp_snapshot *snapshot, uint64_t sequence) {
     pthread_mutex_lock(&view->mutex);
-    snapshot->position = newest_position(view);
+    view->sequence_position = snapshot->position = newest_position(view);
+    view->sequence = snapshot->sequence = sequence;
     bool is_alone = view->snapshots == snapshot && snapshot->next == NULL;
     pthread_mutex_unlock(&view->mutex);
     return is_alone;

@@ -41,7 +41,7 @@ import Testing
 
     @Test func failedWriteHasOutcomeFromNode() throws {
         for (said, meant) in [
-            (WriteOutcome.unspecified, DqliteError.Outcome.notCommitted), (.notCommitted, .notCommitted),
+            (WriteOutcome.unspecified, DqliteError.Outcome.unknown), (.notCommitted, .notCommitted),
             (.committed, .committed), (.unknown, .unknown),
         ] {
             var script = Self.script()

@@ -20,7 +20,8 @@ struct EngineWriteLockTests {
                 return
             }
             #expect(error.code == 9)
-            #expect(error.outcome == .committed)
+            // The second statement has changed nothing.
+            #expect(error.outcome == (index == 0 ? .committed : .notCommitted))
             #expect(try two.query("SELECT count(*) FROM t").rows == [[.integer(Int64(index + 2))]])
         }
         // A read has no commit to report.
@@ -58,7 +59,7 @@ struct EngineWriteLockTests {
             Issue.record("not interrupted")
             return
         }
-        #expect(error.outcome == .unspecified)
+        #expect(error.outcome == .unknown)
         #expect(error.message.contains("part of the transaction"))
         try session.exec("COMMIT")
         #expect(try session.query("SELECT count(*) FROM t").rows == [[.integer(1)]])

@@ -275,10 +275,19 @@ typedef enum rp_view_kind { RP_COMMITTED = 0, RP_OVERLAY = 1 } rp_view_kind;
 /// Close it with `sqlite3_close`. Returns RP_NOT_LEADER if there is no overlay, or an error from SQLite.
 int rp_connection_open(rp_database *database, rp_view_kind kind, struct sqlite3 **out);
 
-/// Stores the sequence number of the newest transaction that the statements of this overlay connection can have seen.
-/// Call this after a statement, and release the response only when that transaction is applied. If the overlay is
-/// doomed, returns RP_NOT_LEADER, and the caller must discard the response.
+/// Stores the sequence number of the newest transaction in any snapshot that this overlay connection has opened, or of
+/// its own last commit if that is newer. Call this after a statement, and release the response only when that
+/// transaction is applied. Stores the number but returns RP_NOT_LEADER if the overlay is doomed.
 int rp_connection_gate(struct sqlite3 *connection, uint64_t *sequence);
+
+/// The sequence numbers of the first and the last of some transactions, or zeros if there are none.
+typedef struct rp_commits {
+    uint64_t first, last;
+} rp_commits;
+
+/// Returns the transactions that this connection has added to the overlay since the last call. A transaction that has
+/// changed no page adds nothing, and neither does one that ends after the overlay is doomed.
+rp_commits rp_connection_take_commits(struct sqlite3 *connection);
 
 /// Returns `true` if, since the last call, a statement of this overlay connection failed with SQLITE_FULL because its
 /// transaction exceeded `maximum_transaction_pages`.

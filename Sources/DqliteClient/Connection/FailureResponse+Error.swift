@@ -32,10 +32,13 @@ extension DqliteError {
         if failure.failedStatement > 0 { self = self.with(failedStatement: Int(clamping: failure.failedStatement - 1)) }
     }
 
-    /// Creates the error for a Failure response that may be due to the request's deadline.
+    /// Creates the error for a Failure response in the protobuf encoding, which may be due to the request's deadline.
     ///
     /// - Parameter hasPart: Whether a part of the response has arrived before.
     package init(_ failure: FailureResponse, of request: OutgoingRequest, hasPart: Bool, now: NIODeadline) {
+        var failure = failure
+        // With this encoding, a node omits the outcome if a statement has run but its result was not delivered.
+        if failure.outcome == .unspecified, request.mayWrite { failure.outcome = .unknown }
         self.init(failure, of: request)
         // The node counts whole milliseconds, so it can interrupt a request slightly before its deadline.
         guard failure.code == FailureCode.interrupted, !hasPart || request.limitsAllParts,

@@ -231,8 +231,6 @@ extension Database {
 
     // MARK: Held responses
 
-    func isApplied(_ sequence: UInt64) -> Bool { self.state.withLock { sequence <= $0.appliedSequence } }
-
     /// Notifies a session when the outcome of all transactions up to `sequence` on an overlay is known.
     ///
     /// - Returns: The outcome if it is already known. If `nil`, ``DatabaseSession/commitReached(_:_:)`` is called
@@ -262,8 +260,9 @@ extension Database {
     }
 
     /// Returns the outcome of a transaction on an overlay, as far as it is known now.
-    func outcome(of sequence: UInt64, in generation: UInt64) -> WriteOutcome {
-        self.state.withLock { state in
+    func outcome(of transaction: OverlayTransaction) -> WriteOutcome {
+        let (sequence, generation) = (transaction.sequence, transaction.generation)
+        return self.state.withLock { state in
             guard state.generation == generation || (!state.hasOverlay && state.generation == generation + 1) else {
                 return .unknown
             }

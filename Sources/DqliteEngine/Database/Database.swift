@@ -133,6 +133,7 @@ final class Database: AlarmTarget {
     let overlayLock = Mutex(())
     /// A copy of the generation in the state, for comparisons without the lock.
     private let overlayGeneration = Atomic<UInt64>(0)
+    private let newestTermValue = Atomic<UInt64>(0)
     private let loss = Mutex(OverlayLoss.leadershipLost)
     private let existsFlag: Atomic<Bool>
     /// Throws an error if no more databases can be created, because their number has reached the limit.
@@ -283,11 +284,19 @@ final class Database: AlarmTarget {
     /// Lets sessions write. Call this when this node is the leader in `term` and has applied the first entry of that
     /// term.
     func lead(in term: Term) {
+        self.newestTermValue.store(term.rawValue, ordering: .releasing)
         self.state.withLock { state in
             state.term = term
             state.isPaused = false
         }
     }
+
+    /// The newest term in which this node has been the leader. A proof of leadership counts only for snapshots that
+    /// were opened in its own term, so read this before opening one, and compare it after the proof (rule 28).
+    var newestTerm: Term { Term(self.newestTermValue.load(ordering: .acquiring)) }
+
+    /// Returns `true` if this node is certainly the leader, and has not been elected again since `term`.
+    func holdsLease(in term: Term) -> Bool { self.parts.replicator.holdsLease && self.newestTerm == term }
 
     /// Stops admitting transactions. Open ones continue.
     func pause() { self.state.withLock { $0.isPaused = true } }

@@ -56,6 +56,20 @@ enum OverlayLoss: Equatable, Sendable {
                 code: FailureCode.inputOutput, message: "the node has failed: \(text): \(ending)", outcome: outcome)
         }
     }
+
+    static let lostState = "the session has lost its TEMP objects and settings, so open another one"
+
+    /// Returns the error for all further requests of a session whose TEMP objects and settings were on the overlay. Its
+    /// code makes clients give up the session. go-dqlite would keep one that fails with SQLITE_ABORT in its pool.
+    func errorOfLaterRequests(in encoding: WireEncoding) -> EngineError {
+        let code =
+            switch (self, encoding) {
+            case (.leadershipLost, _): FailureCode.leadershipLost
+            case (_, .dqlite): FailureCode.notLeader
+            case (_, .protobuf): FailureCode.abort
+            }
+        return EngineError(code: code, message: "\(self.text): \(Self.lostState)")
+    }
 }
 
 /// The outcome of the changes that a response shows.

@@ -1,3 +1,6 @@
+internal import CReplicaPager
+internal import CSQLite
+
 /// A connection on the overlay, with its compiled statements. It belongs to one session at a time (rule 12).
 ///
 /// @unchecked: only the session that owns the writer uses it. The lock around the idle writers synchronizes each owner
@@ -9,8 +12,10 @@ final class Writer: @unchecked Sendable {
     let generation: UInt64
     /// Whether the connection has TEMP objects or changed settings.
     var hasOwnState = false
-    /// Whether everything that the snapshot of the open transaction shows is known to be committed.
-    var snapshotIsCommitted = false
+    #if PlantedDefects
+        /// See ``EngineDefects/trustsSnapshotBeforeItOpens``.
+        var trustsSnapshot = false
+    #endif
     /// The SQL of any small statement that has changed rows.
     private var change: String?
 
@@ -20,9 +25,31 @@ final class Writer: @unchecked Sendable {
         self.generation = generation
     }
 
-    /// The newest transaction whose changes the connection may have read, or `nil` if the overlay was discarded.
-    var newestTransaction: OverlayTransaction? {
-        self.connection.gate.map { OverlayTransaction(generation: self.generation, sequence: $0) }
+    /// The newest transaction in any snapshot that the connection has opened, including its own commits, and whether
+    /// the overlay was discarded.
+    var seen: (transaction: OverlayTransaction, isDiscarded: Bool) {
+        var sequence: UInt64 = 0
+        let result = rp_connection_gate(self.connection.handle, &sequence)
+        return (self.transaction(sequence), result != SQLITE_OK)
+    }
+
+    /// Returns the transactions that the connection has added to the overlay since the last call, or `nil`.
+    func takeCommits() -> (first: OverlayTransaction, last: OverlayTransaction)? {
+        let commits = rp_connection_take_commits(self.connection.handle)
+        return commits.first == 0 ? nil : (self.transaction(commits.first), self.transaction(commits.last))
+    }
+
+    private func transaction(_ sequence: UInt64) -> OverlayTransaction {
+        OverlayTransaction(generation: self.generation, sequence: sequence)
+    }
+
+    /// Whether the session would notice if it got a new connection instead of this one, apart from its transaction.
+    var isIrreplaceable: Bool {
+        guard self.hasOwnState, !self.connection.authorizer.hasAllowedState else { return self.hasOwnState }
+        // Clients turn this setting on and off for each read-only transaction.
+        var isQueryOnly = true
+        try? self.connection.forEachRow(of: "PRAGMA query_only") { isQueryOnly = sqlite3_column_int($0, 0) != 0 }
+        return isQueryOnly
     }
 
     /// Call this before a statement that changes rows.
@@ -43,7 +70,7 @@ final class Writer: @unchecked Sendable {
         }
         if connection.hasChanges, let change = self.change { connection.resetChanges(explaining: change) }
         _ = (connection.takeLimitHit(), connection.takeWait(), connection.takeMemoryLimitHit())
-        (self.hasOwnState, self.snapshotIsCommitted) = (false, false)
+        self.hasOwnState = false
         return !connection.hasChanges
     }
 }

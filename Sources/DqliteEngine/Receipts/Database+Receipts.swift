@@ -66,11 +66,9 @@ extension Database {
     /// Ends a write's slice in the lane, so that its receipt becomes part of the same batch as its pages.
     ///
     /// - Parameters:
-    ///   - receipt: The receipt, or `nil` if the slice has committed nothing.
+    ///   - receipt: The receipt, or `nil` if the slice has changed no page, so that the write can run again.
     ///   - generation: The generation of the overlay on which the write ran.
     func endWrite(_ receipt: Receipt?, generation: UInt64?) {
-        // A write that has changed no page can run again.
-        let receipt = receipt != nil && self.pager.uncutPages > 0 ? receipt : nil
         self.state.withLock { state in
             state.writes.running = nil
             if let receipt, state.hasOverlay, state.generation == generation { state.writes.add(receipt) }

@@ -27,8 +27,7 @@ extension StatementRunner {
     private var writeSessionHasEnded: EngineError {
         EngineError(
             code: FailureCode.notLeader,
-            message: "not leader: the exactly-once session has ended; open the database on the leader again",
-            outcome: self.running.effects.hasCommitted ? .committed : .notCommitted)
+            message: "not leader: the exactly-once session has ended; open the database on the leader again")
     }
 
     /// Leaves a receipt if the request is an exactly-once write, and has committed something in this slice.
@@ -46,16 +45,20 @@ extension StatementRunner {
         var receipt = Receipt(session: write.session, sequence: write.sequence)
         switch response {
         case .result(let result): receipt.anyResponse = .result(result)
-        case .failure(let error):
-            // RAISE(FAIL) can produce a message of any length.
-            let message = String(decoding: error.message.utf8.prefix(4096), as: UTF8.self)
-            receipt.anyResponse = .failure(FailureResponse(code: error.code, message: message, outcome: .committed))
+        case .failure(let error), .rejection(let error): receipt.anyResponse = Self.failure(error)
+        case .stopped(let reason, _): receipt.anyResponse = Self.failure(EngineError(reason))
         // The rows of a write are held, unless it has no columns.
         case .rows: receipt.rows = [[]]
         case .heldRows(let held): if held.size <= Self.maximumReceiptSize { receipt.rows = held.parts }
-        case .statement, .empty, nil: break
+        case .statement, .empty, .lost, nil: break
         }
         return receipt
+    }
+
+    private static func failure(_ error: EngineError) -> Receipt.AnyResponse {
+        // RAISE(FAIL) can produce a message of any length.
+        let message = String(decoding: error.message.utf8.prefix(4096), as: UTF8.self)
+        return .failure(FailureResponse(code: error.code, message: message, outcome: .committed))
     }
 
     /// Returns the response of an earlier write.

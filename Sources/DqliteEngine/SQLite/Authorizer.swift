@@ -41,6 +41,9 @@ final class Authorizer {
         var patternCount = 0
         /// Whether the statement changes the database.
         var changesDatabase = false
+        /// Whether the statement changes the statistics of the query planner. `PRAGMA optimize` decides that when it
+        /// runs.
+        var changesStatistics = false
     }
 
     /// Whether requests on the connection run in autocommit mode and must leave no state behind.
@@ -154,14 +157,18 @@ final class Authorizer {
         if self.isVacuuming, action != SQLITE_ATTACH { return true }
         // Reject a recompilation here, before SQLite reads the new schema, which can take a long time.
         if self.deniesCompiling { return self.reject("the statement has to be compiled again") }
+        if Self.changesStatistics(action, first) { self.findings.changesStatistics = true }
         switch action {
         // This is by far the most frequent action, so compare the first letter before the whole name.
         case SQLITE_READ:
             if let database, database[0] == 0x74, sqlite3_stricmp(database, "temp") == 0 {
                 self.findings.needsConnection = true
             }
-            if let first, first[0] == 0x70, sqlite3_strnicmp(first, "pragma_", 7) == 0 {
+            if let first, first[0] | 0x20 == 0x70, sqlite3_strnicmp(first, "pragma_", 7) == 0 {
                 self.findings.readsPragma = true
+                if PragmaPolicy.readsConnection(String(cString: first + 7)), !self.allowsUseOfConnection() {
+                    return false
+                }
             }
             // Check only names with this prefix, which is reserved for SQLite. A client's table may have the same name
             // as any other module.
@@ -233,6 +240,14 @@ final class Authorizer {
         sqlite3_stricmp(name, "sqlite_master") == 0 || sqlite3_stricmp(name, "sqlite_temp_master") == 0
     }
 
+    private static func changesStatistics(_ action: Int32, _ table: UnsafePointer<CChar>?) -> Bool {
+        switch action {
+        case SQLITE_ANALYZE: true
+        case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE: sqlite3_stricmp(table, "sqlite_stat1") == 0
+        default: false
+        }
+    }
+
     private static func isTemporary(_ database: UnsafePointer<CChar>?) -> Bool {
         sqlite3_stricmp(database, "temp") == 0
     }
@@ -262,14 +277,17 @@ final class Authorizer {
     private func allowsFunction(_ name: UnsafePointer<CChar>?) -> Bool {
         guard let name else { return true }
         if sqlite3_stricmp(name, "like") == 0 || sqlite3_stricmp(name, "glob") == 0 { self.findings.patternCount += 1 }
-        if Self.ownFunctions.contains(where: { sqlite3_stricmp(name, $0) == 0 }) {
-            self.findings.needsConnection = true
-            // A view may have been changed since the statement was compiled, and may call the function now.
-            if self.view == .committed, !self.isCompiling { return self.isForOverlay() }
-        }
+        if Self.ownFunctions.contains(where: { sqlite3_stricmp(name, $0) == 0 }) { return self.allowsUseOfConnection() }
         guard let (function, reason) = Self.functions.first(where: { sqlite3_stricmp(name, $0.name) == 0 })
         else { return true }
         return self.reject("\(function) is not allowed because \(reason)")
+    }
+
+    /// Handles a statement that reads state of the session's own connection.
+    private func allowsUseOfConnection() -> Bool {
+        self.findings.needsConnection = true
+        // A view may have been changed since the statement was compiled, and may read that state now.
+        return self.view == .overlay || self.isCompiling || self.isForOverlay()
     }
 
     private func allowsModule(_ name: UnsafePointer<CChar>?) -> Bool {

@@ -44,6 +44,15 @@ enum Bytecode {
         self.allInstructions(of: statement, on: connection) { opcode, _ in opcode != "VOpen" }.map { !$0 }
     }
 
+    /// Returns `true` if the program or one of its triggers resolves a conflict with FAIL, and `nil` if the program
+    /// cannot be read.
+    static func mayFailWithoutUndoing(_ statement: Statement, on connection: Connection) -> Bool? {
+        // The second operand is the resolution, and SQLite's `OE_Fail` is 3.
+        self.allInstructions(of: statement, on: connection) { opcode, handle in
+            (opcode != "Halt" && opcode != "HaltIfNull") || sqlite3_column_int(handle, 3) != 3
+        }.map { !$0 }
+    }
+
     /// Returns whether all instructions satisfy a condition, or `nil` if the program cannot be read.
     ///
     /// - Parameter satisfy: Receives the opcode, and a statement whose row describes the instruction.

@@ -145,6 +145,9 @@ final class Connection {
     /// Whether this connection has locked the database for writing.
     var isWriting: Bool { sqlite3_txn_state(self.handle, "main") == SQLITE_TXN_WRITE }
 
+    /// Whether the open transaction may have changed TEMP objects.
+    var isWritingTemporary: Bool { sqlite3_txn_state(self.handle, "temp") == SQLITE_TXN_WRITE }
+
     /// Whether a transaction has opened a snapshot of the database.
     var hasSnapshot: Bool { sqlite3_txn_state(self.handle, "main") != SQLITE_TXN_NONE }
 
@@ -216,6 +219,14 @@ final class Connection {
         if statement.traits.contains(.changesRows) { self.resetChanges(explaining: statement.sql) }
     }
 
+    /// Returns `true` if a statement that has just failed may have left changes, as OR FAIL and RAISE(FAIL) do.
+    ///
+    /// - Parameter total: The value of `counts.total` before the statement. The changes of triggers raise it even if
+    ///   SQLite undoes them.
+    func hasKeptRows(of statement: Statement, since total: Int64) -> Bool {
+        self.counts.total != total && (self.hasChanges || Bytecode.mayFailWithoutUndoing(statement, on: self) ?? true)
+    }
+
     /// SQLite sets the result of `changes()` to 0 when it explains a statement that changes rows.
     func resetChanges(explaining sql: String) { try? self.execute("EXPLAIN \(sql)") }
 
@@ -227,13 +238,6 @@ final class Connection {
 
     /// Whether the last error is about a function, a collation, or a module that another node may have.
     var lacksDefinition: Bool { self.definitions?.explanation(of: String(cString: sqlite3_errmsg(self.handle))) != nil }
-
-    /// The sequence number of the newest transaction whose changes this connection may have read, or `nil` if the
-    /// overlay was discarded. Responses must wait until that transaction is applied.
-    var gate: UInt64? {
-        var sequence: UInt64 = 0
-        return rp_connection_gate(self.handle, &sequence) == SQLITE_OK ? sequence : nil
-    }
 
     /// Returns `true` if a transaction has exceeded the size limit since the last call.
     func takeLimitHit() -> Bool { rp_connection_take_limit_hit(self.handle) }
@@ -285,9 +289,20 @@ final class Connection {
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_RESET_DATABASE, 0)
         // VACUUM sets the schema version to 1, but other connections may know another schema with that version, so set
         // a random one.
+        try self.setSchemaVersion(schemaVersion)
+    }
+
+    /// Makes all connections of all nodes read the schema again. Call this only in the lane, with the write lock.
+    func raiseSchemaVersion() throws(ResultCode) {
+        var version: Int32 = 0
+        try self.forEachRow(of: "PRAGMA schema_version") { version = sqlite3_column_int($0, 0) }
+        do { try self.setSchemaVersion(version &+ 1) } catch { throw ResultCode(Int32(clamping: error.code)) }
+    }
+
+    private func setSchemaVersion(_ version: Int32) throws(EngineError) {
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_DEFENSIVE, 0)
-        defer { _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_DEFENSIVE, 1) }
-        try self.execute("PRAGMA schema_version = \(schemaVersion)")
+        defer { _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_DEFENSIVE, self.restoresDump ? 0 : 1) }
+        try self.execute("PRAGMA schema_version = \(version)")
     }
 
     // MARK: Memory
@@ -398,8 +413,8 @@ final class Connection {
         try self.execute("RELEASE \(savepoint)")
     }
 
-    /// Reads the schema again if another connection has changed it. Call this before a PRAGMA, because SQLite runs
-    /// PRAGMAs that describe the schema without this check.
+    /// Reads the schema again if another connection has changed it. SQLite itself checks that only when a statement
+    /// opens a snapshot, which compiling, EXPLAIN, and PRAGMAs that describe the schema do not.
     ///
     /// - Returns: `false` if the schema has certainly not changed.
     @discardableResult

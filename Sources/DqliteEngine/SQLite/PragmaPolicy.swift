@@ -83,6 +83,11 @@ enum PragmaPolicy {
         return self.schemaPragmas.contains(name) || name == "user_version" || name == "application_id"
     }
 
+    /// Returns `true` if reading a PRAGMA is allowed, but only the session's own connection has the right result.
+    static func readsConnection(_ name: String) -> Bool {
+        self.decide(name, argument: nil, maximumCacheSize: 0) == .allowed(writes: false) && !self.isOfDatabase(name)
+    }
+
     /// Returns `true` if the argument is the value that every new connection has.
     static func isDefault(_ name: String, argument: String?) -> Bool {
         name.lowercased() == "foreign_keys" && self.isOn(argument)

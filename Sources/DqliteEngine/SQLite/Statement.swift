@@ -19,8 +19,8 @@ final class Statement {
         static let writes = Traits(rawValue: 1)
         /// The statement is a PRAGMA. Some take effect while they are compiled, so PRAGMAs must be compiled each time.
         static let isPragma = Traits(rawValue: 2)
-        /// The statement changes a setting of the connection.
-        static let isSetting = Traits(rawValue: 4)
+        /// The statement is EXPLAIN. SQLite never compiles it again, so it describes the schema of its compilation.
+        static let isExplain = Traits(rawValue: 4)
         /// The statement begins or ends a transaction or savepoint.
         static let isTransactionControl = Traits(rawValue: 8)
         /// The statement may commit a transaction.
@@ -45,6 +45,11 @@ final class Statement {
         static let readsChanges = Traits(rawValue: 4096)
         /// The statement stands for a REINDEX of everything on a node that has definitions.
         static let rebuildsIndexes = Traits(rawValue: 8192)
+        /// The statement changes the statistics of the query planner.
+        static let changesStatistics = Traits(rawValue: 16384)
+
+        /// A statement with one of these is never cached.
+        static let isCompiledForEachRun: Traits = [.isPragma, .isExplain]
     }
 
     let handle: OpaquePointer
@@ -112,7 +117,7 @@ final class Statement {
     /// Returns `true` if the result can change although the pages that the last run has read do not. PRAGMAs read the
     /// header of the database, and virtual tables have their own caches.
     func readsMoreThanPages(on connection: Connection) -> Bool {
-        guard self.traits.isDisjoint(with: [.isPragma, .readsPragma]) else { return true }
+        guard self.traits.isDisjoint(with: [.isPragma, .isExplain, .readsPragma]) else { return true }
         if let known = self.virtualTables, known.compilations == self.recompilations { return known.areOpened }
         guard let areOpened = Bytecode.opensVirtualTable(self, on: connection) else { return true }
         self.virtualTables = (areOpened, self.recompilations)
@@ -209,6 +214,9 @@ final class Statement {
             if traits.contains(.changesTemporary) { traits.insert(.isTemporary) } else { traits.remove(.writes) }
         }
         #if PlantedDefects
+            if connection.defects.contains(.keepsProofAfterRestart), traits == [.readsPragma, .needsOverlay] {
+                traits = .readsPragma
+            }
             if connection.defects.contains(.trustsReadOnly), sqlite3_stmt_readonly(handle) != 0 {
                 let statement = Statement(handle: handle, traits: traits.subtracting(.needsOverlay))
                 return Compiled(statement: statement, tail: tail)
@@ -264,15 +272,12 @@ final class Statement {
         of handle: OpaquePointer, text: UnsafeRawBufferPointer, findings: Authorizer.Findings
     ) -> Traits {
         // EXPLAIN only describes a statement, but `sqlite3_stmt_readonly` returns the value for that statement.
-        guard sqlite3_stmt_isexplain(handle) == 0 else { return findings.needsConnection ? .needsOverlay : [] }
+        if sqlite3_stmt_isexplain(handle) != 0 { return [.isExplain, findings.needsConnection ? .needsOverlay : []] }
         // Virtual tables use PRAGMAs while other statements are compiled, so check the text too.
         if findings.pragma != nil, SQLText.begins(text, with: "PRAGMA") {
             // SQLite reports some PRAGMAs as writing although they only read (journal_mode), and others as reading
             // although they write (optimize).
-            return [
-                .isPragma, findings.pragmaWrites ? .writes : [], findings.pragmaIsSetting ? .isSetting : [],
-                findings.pragmaIsOfDatabase ? [] : .needsOverlay,
-            ]
+            return [.isPragma, findings.pragmaWrites ? .writes : [], findings.pragmaIsOfDatabase ? [] : .needsOverlay]
         }
         var traits: Traits = sqlite3_stmt_readonly(handle) == 0 ? .writes : []
         // SQLite reports REINDEX as read-only if there are no indexes, but may recompile it after an index was created.
@@ -285,6 +290,8 @@ final class Statement {
         }
         if findings.readsChanges, !traits.contains(.isDefinition) { traits.insert(.readsChanges) }
         if findings.readsPragma { traits.insert(.readsPragma) }
+        // A definition raises the version of the schema itself.
+        if findings.changesStatistics, !traits.contains(.isDefinition) { traits.insert(.changesStatistics) }
         if findings.isTransactionControl { traits.insert(.isTransactionControl) }
         if findings.mayCommit { traits.insert(.mayCommit) }
         if findings.changesTemporary { traits.insert(.changesTemporary) }

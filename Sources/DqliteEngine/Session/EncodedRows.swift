@@ -32,7 +32,7 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
         }
         guard self.parts.isOpen else { return self.beginPart(statement, rowSize: rowSize) }
         let size = self.parts.size + rowSize
-        if size > self.partSize || size + Encoder.finishSize(more: true) > self.parts.limit { return self.endPart() }
+        if size > self.partSize || size + Encoder.finishSize(more: true) > self.parts.limit { return .partIsFull }
         self.sink.write(atLeast: rowSize) { memory in
             var encoder = Encoder(memory, columnCount: statement.columnCount)
             statement.encodeRow(with: &encoder)
@@ -64,10 +64,7 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
         let needed = size + Encoder.finishSize(more: rowSize != nil)
         let resumes = self.resumes.value
         let limit = self.sink.partLimit
-        if needed > limit {
-            self.sink.blocked(bytesNeeded: needed)
-            return .paused(resumes: resumes)
-        }
+        if needed > limit { return .lacksSpace(bytes: needed, resumes: resumes) }
         // If the previous part was full, this one probably will be too, so reserve its memory in one step.
         let capacity = self.parts.begun == 0 ? needed : max(needed, min(self.partSize, limit))
         if needed > 0 {
@@ -104,10 +101,12 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
         self.parts.size = 0
     }
 
-    private mutating func endPart() -> RowOutcome {
+    mutating func endPart() -> Int? {
         self.finish(more: true)
         self.parts.ended += 1
         let resumes = self.resumes.value
-        return self.sink.endPart(more: true) ? .partEnded : .paused(resumes: resumes)
+        return self.sink.endPart(more: true) ? nil : resumes
     }
+
+    func blocked(bytesNeeded: Int) { self.sink.blocked(bytesNeeded: bytesNeeded) }
 }

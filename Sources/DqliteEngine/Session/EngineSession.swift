@@ -337,9 +337,9 @@ extension EngineSession {
     func immediateReads(preparedStatement number: UInt32?) -> ImmediateReads {
         self.state.withLock { state in
             // Only an idle session's connections and statements may be used here.
-            guard state.machine.isIdle, !state.machine.isClosing, !self.runner.isPinned, self.runner.abort == nil else {
-                return .impossible
-            }
+            guard state.machine.isIdle, !state.machine.isClosing, !self.runner.isPinned, self.runner.abort == nil,
+                self.runner.stateLoss == nil
+            else { return .impossible }
             return .possible(number.flatMap { self.runner.registry[$0] })
         }
     }
@@ -540,24 +540,20 @@ extension EngineSession: Job {
             }
             self.schedule(at: self.change { $0.move(to: place, now: self.clock.now) })
             return nil
-        case .awaitsCommit(let transaction):
-            let (sequence, generation) = (transaction.sequence, transaction.generation)
-            let isDone = self.runner.isCommitting
-            guard let ticket = self.change({ $0.awaitCommit(isDone: isDone) }) else {
-                // The operation has to end anyway, but it can still report an outcome that is already known.
-                let isCommitted = isDone && self.database.outcome(of: sequence, in: generation) == .committed
-                return .proceed(isCommitted ? .committed : nil)
-            }
-            // From here on, another thread may be running the session.
-            if let outcome = self.database.awaitCommit(through: sequence, of: generation, for: self, ticket) {
-                self.commitReached(ticket, outcome)
-            }
-            return nil
-        case .awaitsLeadership:
+        case .waits(let wait):
             let isDone = self.runner.isCommitting
             guard let ticket = self.change({ $0.awaitCommit(isDone: isDone) }) else { return .proceed(nil) }
-            self.database.parts.replicator.confirmLeadership { isConfirmed in
-                self.commitReached(ticket, isConfirmed ? .committed : .unknown(.leadershipLost))
+            // From here on, another thread may be running the session.
+            switch wait {
+            case .commit(let transaction):
+                let (sequence, generation) = (transaction.sequence, transaction.generation)
+                if let outcome = self.database.awaitCommit(through: sequence, of: generation, for: self, ticket) {
+                    self.commitReached(ticket, outcome)
+                }
+            case .leadership:
+                self.database.parts.replicator.confirmLeadership { isConfirmed in
+                    self.commitReached(ticket, isConfirmed ? .committed : .unknown(.leadershipLost))
+                }
             }
             return nil
         case .finished(let response):

@@ -1,4 +1,5 @@
 internal import DqliteProtocol
+internal import DqliteRaft
 
 /// A request, from its arrival to its response.
 ///
@@ -32,7 +33,30 @@ final class Execution: @unchecked Sendable {
         case rows
         /// Rows that could not be sent before they were committed.
         case heldRows(HeldResult)
+        /// An error that can depend on the content of the database.
         case failure(EngineError)
+        /// The state of the session does not allow the request.
+        case rejection(EngineError)
+        case stopped(StopReason, Moment)
+        /// The overlay that the request has used was discarded, or this node is no longer the leader.
+        case lost(OverlayLoss)
+
+        var isError: Bool {
+            switch self {
+            case .result, .statement, .empty, .rows, .heldRows: false
+            case .failure, .rejection, .stopped, .lost: true
+            }
+        }
+    }
+
+    /// The point at which an operation was stopped.
+    enum Moment {
+        case lockedOut
+        case running
+        /// Its statements had ended, and it was sending their rows.
+        case finished
+        /// Its response was waiting for a commit, or for proof of leadership.
+        case waiting
     }
 
     /// The state of a single statement. Each statement of a request begins with a new value.
@@ -42,8 +66,10 @@ final class Execution: @unchecked Sendable {
         var statement: Statement?
         /// Whether the last step of the statement is done. The end of the result may not be sent yet.
         var hasEnded = false
-        /// The newest transaction before the statement, if the statement writes in autocommit mode.
-        var earlierTransaction: OverlayTransaction?
+        /// SQLite's total number of changed rows before the statement, if it changes rows and has begun.
+        var earlierTotal: Int64?
+        /// Whether the statement commits changes of TEMP objects if it ends the transaction.
+        var mayCommitTemporary = false
         /// Whether the statement runs in its own savepoint.
         var hasSavepoint = false
         /// Whether the statement was compiled again after its first run showed that it needs the write lock or the
@@ -57,27 +83,40 @@ final class Execution: @unchecked Sendable {
         var held: HeldResult?
     }
 
-    /// The data that the request has read and changed. This decides when its response can be sent.
+    /// The conditions for sending the response (rule 6).
+    struct Gate {
+        /// The newest transaction that the response shows, or `nil` if that is known to be applied.
+        var transaction: OverlayTransaction?
+        /// Whether only proof of leadership shows that the state in the response was current.
+        var needsProof = false
+        /// Whether this node has been the leader since the request began, or the request accepts an older state.
+        var isProven = false
+        /// The value of ``Database/newestTerm`` when the request began.
+        var term = Term.zero
+        /// Whether the response also waits for what the session's early responses have shown.
+        var confirmsEarlyResponses = false
+        #if PlantedDefects
+            /// See ``EngineDefects/keepsProofAfterRestart``.
+            var isOpen = false
+        #endif
+    }
+
+    /// The changes that the request has made. They decide its outcome.
     struct Effects {
-        /// Whether the response may show uncommitted changes from the overlay.
-        var sawOverlay = false
-        /// Whether a statement was committed.
-        var hasCommitted = false
-        /// The first transaction that was committed.
-        var firstCommit: OverlayTransaction?
+        /// The transactions that the request has added to the overlay, as the pager has reported them.
+        var commits: (first: OverlayTransaction, last: OverlayTransaction)?
+        /// A transaction of which a wait has found that it will never be committed.
+        var dropped: OverlayTransaction?
+        /// Whether the request has left changes in a transaction that it has not ended.
+        var hasChangedTransaction = false
+        /// Whether the request has changed settings, or committed changes of TEMP objects.
+        var hasChangedSession = false
+        /// Whether a transaction is open, as far as the client can tell from the statements that have succeeded.
+        var expectsTransaction = false
         /// Whether rows were inserted, updated, or deleted.
         var hasChangedRows = false
         /// The part of `total_changes()` that earlier requests without a session have caused.
         var earlierChanges: Int64 = 0
-        /// Whether ``StatementRunner/takeRowGate()`` has already returned the condition for sending the rows. If so,
-        /// the end of the result need not wait again.
-        var rowsAreCommitted = false
-        /// Whether the current wait covers everything that the snapshot of the open transaction shows.
-        var awaitsSnapshot = false
-        /// Whether the response does not wait for earlier transactions, and whether it waits for those that earlier
-        /// responses have shown.
-        var isEarly = false
-        var confirmsEarlyResponses = false
         /// Whether this slice has called ``Database/beginWrite(_:)``.
         var isWriting = false
         /// Whether a statement was committed since the last receipt.
@@ -103,8 +142,7 @@ final class Execution: @unchecked Sendable {
     /// The statements of an atomic batch, until it has ended. Each one is a script of its own.
     var batch: AtomicBatch?
     var run = Run()
-    /// Whether a transaction was open before the current statement ran.
-    var wasInTransaction = false
+    var gate = Gate()
     var effects = Effects()
 
     /// Decodes a request. For the parameters, see
@@ -129,6 +167,9 @@ final class Execution: @unchecked Sendable {
             if let first = batch?.script { first } else { try Script(kind, statement, encoding, revision: revision) }
         self.rest = self.script
     }
+
+    /// Whether the current statement is the first one of the request.
+    var isAtFirstStatement: Bool { self.script.offset == 0 && !self.context.isBatch }
 
     /// The kind of work that the first slice on a pool thread does. Exec requests usually write, so their first slice
     /// only compiles a statement.

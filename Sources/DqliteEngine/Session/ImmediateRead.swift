@@ -1,5 +1,6 @@
 internal import CSQLite
 public import DqliteProtocol
+internal import DqliteRaft
 
 /// A query of a caller in the same process that runs on the calling thread. See ``EngineSession/run(_:isCurrent:)``.
 public protocol ImmediateRead {
@@ -120,10 +121,11 @@ extension Database {
         connection.beginMemory()
         connection.isBrief = true
         connection.progress.begin(isBrief: true)
+        let term = self.newestTerm
         let result = connection.charged { run(reader, statement) }
         statement.reset()
         // The snapshot was opened before this point (rule 28).
-        guard let result, isCurrent || self.parts.replicator.holdsLease else {
+        guard let result, isCurrent || self.holdsLease(in: term) else {
             if connection.progress.wasCutShort { statement.isLong = true }
             _ = connection.takeWait()
             return nil

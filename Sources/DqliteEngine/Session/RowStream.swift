@@ -11,21 +11,12 @@ struct RowStream {
         case done
         /// The output has paused the result. See ``ResumeCount``.
         case paused(resumes: Int)
-        /// The snapshot shows uncommitted changes. Nothing may be sent before this transaction is applied.
-        case awaitsCommit(OverlayTransaction)
-        /// Nothing may be sent before this node is known to be the leader.
-        case awaitsLeadership
+        /// Nothing may be sent before the wait has ended.
+        case waits(Wait)
         case stopped
         case failed(ResultCode)
         /// The encoding does not support a text value in this column.
         case unsupportedText(column: String)
-    }
-
-    /// The condition for sending the rows of a snapshot.
-    enum Gate {
-        case none
-        case commit(OverlayTransaction)
-        case leadership
     }
 
     private enum Next {
@@ -43,10 +34,10 @@ struct RowStream {
 
     /// Passes rows to the output until the statement ends, the output pauses the result, or the rest has to run later.
     ///
-    /// - Parameter gate: Returns the condition for sending the rows. It is called once, after the first step has opened
-    ///   the snapshot.
+    /// - Parameter gate: Returns what has to happen before the client may learn anything about the rows so far. It is
+    ///   called before each part but the last.
     mutating func run<Output: RowOutput>(
-        _ statement: Statement, into output: inout Output, _ stopFlag: StopFlag, gate: () -> Gate
+        _ statement: Statement, into output: inout Output, _ stopFlag: StopFlag, gate: () -> Wait?
     ) -> End {
         while true {
             if stopFlag.isSet, !self.isEnding { return .stopped }
@@ -62,14 +53,6 @@ struct RowStream {
                 }
                 self.next = result == SQLITE_ROW ? .row : .end
                 if result == SQLITE_DONE { return .statementEnded }
-                // If there are no rows, the response is checked when the operation ends.
-                if isFirst {
-                    switch gate() {
-                    case .none: break
-                    case .commit(let transaction): return .awaitsCommit(transaction)
-                    case .leadership: return .awaitsLeadership
-                    }
-                }
                 continue
             case .row:
                 outcome = output.add(statement)
@@ -80,8 +63,14 @@ struct RowStream {
             }
             switch outcome {
             // The output may have taken a long time, so check again whether to stop.
-            case .accepted, .partEnded: break
-            case .paused(let resumes): return .paused(resumes: resumes)
+            case .accepted: break
+            case .partIsFull:
+                if let wait = gate() { return .waits(wait) }
+                if let resumes = output.endPart() { return .paused(resumes: resumes) }
+            case .lacksSpace(let bytes, let resumes):
+                if let wait = gate() { return .waits(wait) }
+                output.blocked(bytesNeeded: bytes)
+                return .paused(resumes: resumes)
             case .noMemory: return .failed(ResultCode(SQLITE_NOMEM))
             case .unsupportedText(let column): return .unsupportedText(column: column)
             }
@@ -101,15 +90,19 @@ protocol RowOutput {
     mutating func add(_ statement: Statement) -> RowOutcome
     /// Adds the end of the result, but does not end its last part.
     mutating func end(_ statement: Statement) -> RowOutcome
+    /// Sends the current part. Returns the number of resumes if the result has to pause; see ``ResumeCount``.
+    mutating func endPart() -> Int?
+    /// Tells the client that the next part is larger than it accepts.
+    func blocked(bytesNeeded: Int)
 }
 
 /// The result of passing a row, or the end of the result, to a ``RowOutput``.
 enum RowOutcome {
     case accepted
-    /// A part had to end first. Try again.
-    case partEnded
-    /// The result is paused. Try again later.
-    case paused(resumes: Int)
+    /// End the part, and try again.
+    case partIsFull
+    /// The output does not accept a part of this size. Pause the result, and try again later.
+    case lacksSpace(bytes: Int, resumes: Int)
     case noMemory
     case unsupportedText(column: String)
 }

@@ -77,8 +77,8 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
         /// The event is the end of a wait for the write lock that the slice has not begun yet.
         case running(WriteLockEvent?)
         case waitsForWriteLock(WriterQueue.Ticket)
-        /// The response waits for a commit, or for proof that this node is still the leader.
-        case awaitsCommit(ticket: UInt64)
+        /// The response, or one of its parts, waits for a commit or for proof that this node is still the leader.
+        case awaitsCommit(ticket: UInt64, isDone: Bool)
         case paused(since: Instant)
     }
 
@@ -252,7 +252,7 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
                 self.state = .operating(run)
                 // Its job may wait for a thread for a long time. A job that only ends the operation does not.
                 return run.place == .lane ? .wakeLane : .schedule(.ending)
-            case .awaitsCommit where !reason.endsWaitForCommit: return .none
+            case .awaitsCommit(_, isDone: true) where !reason.endsWaitForCommit: return .none
             case .awaitsCommit, .waitsForWriteLock: run.place = .ending
             case .paused, .running: break
             }
@@ -312,7 +312,7 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
 
     /// Continues the operation on the current thread after the wait that ``awaitCommit(isDone:)`` began has ended.
     mutating func commitReached(_ ticket: UInt64, _ outcome: CommitOutcome) -> Action {
-        guard case .operating(var run) = self.state, case .awaitsCommit(ticket) = run.phase else { return .none }
+        guard case .operating(var run) = self.state, case .awaitsCommit(ticket, _) = run.phase else { return .none }
         run.place = .pool(.query)
         run.phase = .running(nil)
         self.state = .operating(run)
@@ -505,7 +505,7 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
         let isWaiting = self.changeRun { run in
             if let stop = run.stop, !isDone || stop.endsWaitForCommit { return false }
             run.stop = nil
-            run.phase = .awaitsCommit(ticket: ticket)
+            run.phase = .awaitsCommit(ticket: ticket, isDone: isDone)
             return true
         }
         guard isWaiting else { return nil }

@@ -48,8 +48,11 @@ extension StatementRunner {
             return nil
         }
         let commits = execution.batch?.scope == .transaction
+        let commitsTemporary = commits && connection.isWritingTemporary
         try self.control(commits ? "COMMIT" : "RELEASE \(Self.batchSavepoint)", on: connection)
-        if commits, self.holdsWriteLock { self.noteCommit() }
+        if commits, self.holdsWriteLock { connection.definitions?.committed(on: connection) }
+        if commitsTemporary { execution.effects.hasChangedSession = true }
+        if commits { execution.effects.hasChangedTransaction = false }
         return self.endBatch()
     }
 
@@ -61,14 +64,14 @@ extension StatementRunner {
 
     /// Undoes a batch that has failed. Does nothing for other requests.
     ///
-    /// - Parameter isOfStatement: Whether the current statement is the cause of the error.
-    func abandonBatch(after error: inout EngineError, isOfStatement: Bool) {
-        guard let batch = self.running.batch.take() else { return }
-        error.outcome = .notCommitted
-        if isOfStatement { error.failedStatement = batch.position }
-        guard let scope = batch.scope, let connection = self.overlay?.connection else { return }
+    /// - Returns: The position of its current statement, or `nil` if no batch was running.
+    func abandonBatch() -> Int? {
+        guard let batch = self.running.batch.take() else { return nil }
+        self.running.effects.hasChangedTransaction = false
+        guard let scope = batch.scope, let connection = self.overlay?.connection else { return batch.position }
         let undo = "ROLLBACK TO \(Self.batchSavepoint); RELEASE \(Self.batchSavepoint)"
         if scope == .transaction || (try? connection.execute(undo)) == nil { connection.rollBack() }
+        return batch.position
     }
 
     private func control(_ sql: String, on connection: Connection) throws(EngineError) {

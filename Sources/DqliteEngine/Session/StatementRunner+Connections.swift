@@ -108,21 +108,26 @@ extension StatementRunner {
         return generation != self.database.generation
     }
 
-    /// Closes a connection whose overlay was discarded. Unless the current operation reports the loss, the session's
-    /// next request does.
+    /// Closes a connection whose overlay was discarded.
     func checkOverlay() {
-        guard self.overlayIsVoid else { return }
-        let loss = self.database.lastLoss
-        if self.isPinned {
-            var error = loss.error(outcome: .notCommitted)
-            if self.isInTransaction {
-                error.message += "; the transaction was rolled back"
-                self.transactionEnd = error.message
-            } else {
-                error.message += "; the session's TEMP objects and settings were lost"
-            }
-            self.abort = error
+        if self.overlayIsVoid { self.loseOverlay(self.database.lastLoss) }
+    }
+
+    /// Closes the connection with its transaction, TEMP objects, and settings, because they may depend on changes that
+    /// are lost. Unless the current operation reports the loss of the transaction, the session's next request does.
+    func loseOverlay(_ loss: OverlayLoss) {
+        guard let overlay = self.overlay else { return }
+        self.stopFlag.attach(nil)
+        if self.isInTransaction {
+            self.abort = loss.error(outcome: .notCommitted)
+            self.transactionEnd = self.abort?.message
+            // The next writer of an overlay that still exists must find it unlocked.
+            if !self.overlayIsVoid { overlay.connection.rollBack() }
         }
+        if overlay.isIrreplaceable { self.stateLoss = loss }
+        #if PlantedDefects
+            if self.has(.hidesLostSession), case .noSpace = loss { self.stateLoss = nil }
+        #endif
         self.dropOverlay()
         if self.holdsWriteLock {
             self.holdsWriteLock = false
@@ -130,23 +135,20 @@ extension StatementRunner {
         }
     }
 
-    /// Prepares the operation to continue after its overlay was discarded. Throws if the operation has lost anything.
-    func continueWithoutOverlay() throws(EngineError) {
-        guard self.overlayIsVoid else { return }
-        let wasPinned = self.isPinned
+    /// Prepares the operation to continue after its overlay was discarded.
+    ///
+    /// - Returns: The reason if the operation has lost anything, and therefore cannot continue.
+    func continueWithoutOverlay() -> OverlayLoss? {
+        guard self.overlayIsVoid else { return nil }
+        let (execution, wasPinned) = (self.running, self.isPinned)
         self.checkOverlay()
-        guard let execution = self.execution, execution.run.view == .overlay else { return }
-        if case .begin = execution.stage { return }
+        guard execution.run.view == .overlay else { return nil }
         if case .awaitsWriteLock = execution.stage { self.database.releaseWriteLock(self.number) }
-        guard wasPinned || execution.effects.sawOverlay else {
-            // The operation was only waiting for the write lock or for a thread, so it can compile its statement again.
-            execution.stage = .compile
-            return
-        }
-        let abort = self.abort
-        self.abort = nil
-        if execution.effects.hasCommitted { throw self.database.lastLoss.error(outcome: .unknown) }
-        throw abort ?? self.database.lastLoss.error(outcome: .notCommitted)
+        let isReturningRows = if case .rows = execution.stage { true } else { false }
+        if wasPinned || isReturningRows || execution.script.offset > 0 { return self.database.lastLoss }
+        // The operation was only waiting for the write lock or for a thread, so it can compile its statement again.
+        execution.stage = .compile
+        return nil
     }
 
     /// Gives up the overlay connection and everything that belongs to it.

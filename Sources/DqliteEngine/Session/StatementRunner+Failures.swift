@@ -10,10 +10,7 @@ extension StatementRunner {
         if code.primary == SQLITE_INTERRUPT || (code.primary == SQLITE_NOMEM && self.stopFlag.isSet) {
             return self.stopped()
         }
-        if UInt64(code.value) == FailureCode.notLeader {
-            return self.database.lastLoss.error(
-                outcome: self.execution?.effects.hasCommitted ?? false ? .unknown : .notCommitted)
-        }
+        if UInt64(code.value) == FailureCode.notLeader { return self.database.lastLoss.error(outcome: .notCommitted) }
         var error = EngineError(code: UInt64(code.value), message: self.message(of: code))
         // With this code, clients repeat a local read on the leader, which may have the definition.
         if code.primary == SQLITE_ERROR, self.connection?.lacksDefinition == true, !self.database.isLeading {
@@ -23,17 +20,7 @@ extension StatementRunner {
             // SQLite can report a failed read as another error, such as a missing table.
             try self.database.checkDamage()
         } catch let damage {
-            error = damage
-            // Clients repeat requests that a node has rejected as not being the leader.
-            if error.code == FailureCode.notLeader, self.execution?.effects.hasCommitted == true {
-                return OverlayLoss.leadershipLost.error(outcome: .unknown)
-            }
-        }
-        if let execution = self.execution {
-            if execution.wasInTransaction, !self.isInTransaction {
-                error.message += "; the transaction was rolled back"
-            }
-            error.outcome = execution.effects.hasCommitted ? .committed : .notCommitted
+            return damage
         }
         return error
     }
@@ -87,31 +74,8 @@ extension StatementRunner {
         }
     }
 
-    /// Returns the error for an operation that was stopped.
-    func stopped() -> EngineError {
-        let reason = self.stopFlag.reason ?? .interrupted
-        var error = EngineError(reason)
-        guard let execution = self.execution else { return error }
-        if execution.effects.hasCommitted { error.outcome = .committed }
-        error.awaitedWriteLock = self.isLockedOut(execution)
-        guard execution.run.hasEnded, let ended = execution.run.statement else {
-            // A reason that ends the transaction has its own message.
-            if execution.wasInTransaction, !self.isInTransaction, !reason.endsTransaction {
-                error.message += "; the transaction was rolled back"
-            }
-            return error
-        }
-        // The statement had finished, and only the end of its result was not sent.
-        if execution.effects.hasCommitted {
-            error.code = FailureCode.interrupted
-            error.message += "; the statement had finished and is committed"
-        } else if ended.traits.contains(.writes), self.isInTransaction, !self.rollsBack(reason) {
-            // The outcome depends on the transaction.
-            error.outcome = .unspecified
-            error.message += "; the statement had finished, and its changes are part of the transaction"
-        }
-        return error
-    }
+    /// Returns the error with which an operation that was stopped leaves its statements.
+    func stopped() -> EngineError { EngineError(self.stopFlag.reason ?? .interrupted) }
 
     /// Returns `true` if an operation waits for the write lock, or is a write that would have to do so next.
     func isLockedOut(_ execution: Execution) -> Bool {

@@ -1,96 +1,142 @@
 internal import DqliteProtocol
+internal import DqliteRaft
 
-/// Decides for which commit, or for which proof of leadership, a response has to wait (rule 6).
+/// An event that has to happen before a client may see a response, or a part of one.
+enum Wait {
+    /// This transaction is applied.
+    case commit(OverlayTransaction)
+    /// The other nodes confirm that this node is still the leader.
+    case leadership
+}
+
+/// Holds back each response until the state that it shows is known to be committed and current (rule 6).
+///
+/// The pager knows the newest transaction that a connection has seen, whatever its statements were. The state is
+/// committed when that transaction is applied. It was current if this node has been the leader at some time since the
+/// request began. The commit of the request's own pages proves that. Other commits do not, because a majority may have
+/// acknowledged them before the request arrived.
 extension StatementRunner {
-    enum Gate {
-        case none
-        case commit(OverlayTransaction)
-        case void
+    /// Returns what the rows that were computed so far have to wait for, or `nil` if they can be sent.
+    func waitOfPart() -> Wait? {
+        self.noteCommits()
+        if !self.respondsEarly() { self.requireSeenState() }
+        return self.nextWait()
     }
 
-    /// Returns the condition for sending the response: none, or a transaction that must be applied first. Returns
-    /// `.void` if the overlay was discarded and the request must therefore fail.
-    func gate(of execution: Execution, isFailure: Bool) -> Gate {
-        if self.respondsEarly(execution) { return .none }
-        let gate = self.ownGate(of: execution, isFailure: isFailure)
+    /// Decides what a response has to wait for. Call this while the operation still has its statement and connection.
+    ///
+    /// - Returns: The response, or the one to send instead.
+    func gate(_ response: Execution.Response) -> Execution.Response {
+        let execution = self.running
+        // Even a response that shows nothing has an outcome.
+        (execution.gate.transaction, execution.gate.needsProof) = (execution.effects.commits?.last, false)
+        if self.respondsEarly() { return response }
+        if self.showsState(response) { self.requireSeenState() }
+        #if PlantedDefects
+            if self.has(.provesOnlySomeErrors), case .failure(let error) = response,
+                ![1, 19].contains(error.code & 0xff)
+            {
+                execution.gate.needsProof = false
+            }
+        #endif
         // Clients ignore the failure of Finalize, so it must not be the only report of a loss.
-        guard let shown = self.shownEarly, execution.kind != .prepare, execution.kind != .finalize else { return gate }
-        execution.effects.confirmsEarlyResponses = true
+        guard let early = self.shownEarly, execution.kind != .prepare, execution.kind != .finalize else {
+            return response
+        }
         // The closure of a transaction may catch the error of a statement, so ROLLBACK has to report a loss again.
         if !execution.context.requiresTransaction { self.shownEarly = nil }
-        guard shown.generation == self.database.generation else { return .void }
-        if case .none = gate { return .commit(shown) }
-        return gate
+        if case .lost = response { return response }
+        guard early.generation == self.database.generation else { return .lost(self.database.lastLoss) }
+        if early.sequence > execution.gate.transaction?.sequence ?? 0 { execution.gate.transaction = early }
+        (execution.gate.needsProof, execution.gate.confirmsEarlyResponses) = (execution.effects.commits == nil, true)
+        return response
+    }
+
+    /// Returns `false` only for responses that certainly say nothing about the content of the database.
+    private func showsState(_ response: Execution.Response) -> Bool {
+        switch response {
+        case .empty, .rejection, .stopped, .lost: return false
+        // A node need not prove that it is the leader in order to deny it.
+        case .failure(let error) where error.code == FailureCode.notLeader: return false
+        case .result, .statement, .rows, .heldRows, .failure:
+            // BEGIN, SAVEPOINT, and ROLLBACK succeed or fail in the same way in every state.
+            let traits = self.running.isAtFirstStatement ? self.running.run.statement?.traits ?? [] : []
+            return !traits.contains(.isTransactionControl) || traits.contains(.mayCommit)
+        }
+    }
+
+    private func requireSeenState() {
+        let execution = self.running
+        execution.gate.transaction = execution.run.view == .overlay ? self.overlay?.seen.transaction : nil
+        execution.gate.needsProof = execution.effects.commits == nil
+        #if PlantedDefects
+            self.plantDefectsOfGate()
+        #endif
     }
 
     /// Returns `true` if the response need not wait, because the end of its transaction will.
-    private func respondsEarly(_ execution: Execution) -> Bool {
+    private func respondsEarly() -> Bool {
+        let execution = self.running
         let accepts =
             execution.context.acceptsEarlyResponse || (self.encoding == .dqlite && self.configuration.respondsEarly)
-        guard accepts, self.holdsWriteLock, self.isInTransaction, !execution.effects.hasCommitted, !self.overlayIsVoid,
-            let transaction = self.overlay?.newestTransaction
+        guard accepts, self.holdsWriteLock, self.isInTransaction, execution.effects.commits == nil,
+            !self.overlayIsVoid
         else { return false }
-        (self.shownEarly, execution.effects.isEarly) = (transaction, true)
+        self.shownEarly = self.overlay?.seen.transaction
         #if PlantedDefects
-            if self.configuration.defects.contains(.confirmsEarlyResponses) { self.shownEarly = nil }
+            if self.has(.confirmsEarlyResponses) { self.shownEarly = nil }
         #endif
         return true
     }
 
-    private func ownGate(of execution: Execution, isFailure: Bool) -> Gate {
-        guard execution.effects.sawOverlay, let overlay = self.overlay else { return .none }
-        #if PlantedDefects
-            if self.configuration.defects.contains(.respondsBeforeCommit) { return .none }
-        #endif
-        if self.overlayIsVoid { return isFailure ? .none : .void }
-        if execution.effects.rowsAreCommitted { return .none }
-        // A transaction sees only its snapshot and its own changes.
-        if overlay.snapshotIsCommitted, execution.wasInTransaction, !execution.effects.hasCommitted { return .none }
-        guard let transaction = overlay.newestTransaction else { return isFailure ? .none : .void }
-        execution.effects.awaitsSnapshot = self.isInTransaction && overlay.connection.hasSnapshot
-        return .commit(transaction)
-    }
-
-    /// Returns the condition for sending rows of the snapshot that was just opened: none, a commit, or proof that this
-    /// node is still the leader. Later calls return `.none`.
-    func takeRowGate() -> RowStream.Gate {
-        guard let execution, execution.run.held == nil, !execution.effects.rowsAreCommitted else { return .none }
-        self.execution?.effects.rowsAreCommitted = true
-        if self.respondsEarly(execution) { return .none }
-        if execution.effects.sawOverlay, let overlay = self.overlay,
-            !(overlay.snapshotIsCommitted && execution.wasInTransaction), let transaction = overlay.newestTransaction
-        {
-            guard self.database.isApplied(transaction.sequence) else {
-                execution.effects.awaitsSnapshot = self.isInTransaction
-                return .commit(transaction)
-            }
-            if self.isInTransaction { self.overlay?.snapshotIsCommitted = true }
+    /// Returns the first condition of the gate that does not hold yet, or `nil` if all of them hold.
+    func nextWait() -> Wait? {
+        let execution = self.running
+        if let transaction = execution.gate.transaction {
+            guard self.database.outcome(of: transaction) == .committed else { return .commit(transaction) }
+            execution.gate.transaction = nil
         }
-        return self.isCurrent(execution) ? .none : .leadership
+        guard execution.gate.needsProof, !execution.gate.isProven else { return nil }
+        execution.gate.isProven = self.database.holdsLease(in: execution.gate.term)
+        return execution.gate.isProven ? nil : .leadership
     }
 
-    /// Returns `true` if this node's data is recent enough, because this node is certainly the leader or the request
-    /// accepts older data.
-    private func isCurrent(_ execution: Execution) -> Bool {
-        execution.context.isCurrent || self.database.parts.replicator.holdsLease
-    }
-
-    /// Returns `true` if the response shows data that is not known to be recent enough.
-    func needsProof(_ response: Execution.Response, _ execution: Execution) -> Bool {
-        switch response {
-        case .statement, .empty: return false
-        // An error can show old data, too: a table may exist by now, and a constraint may no longer be violated.
-        case .failure(let error): return [1, 19].contains(error.code & 0xff) && !self.isCurrent(execution)
-        case .result, .rows, .heldRows: return !execution.effects.rowsAreCommitted && !self.isCurrent(execution)
+    /// Records how the wait that ``nextWait()`` returned has ended.
+    ///
+    /// - Returns: The reason if the response may never be sent.
+    func endWait(_ outcome: CommitOutcome) -> OverlayLoss? {
+        let execution = self.running
+        switch outcome {
+        case .unknown(let loss): return loss
+        case .dropped(let loss):
+            execution.effects.dropped = execution.gate.transaction
+            return loss
+        case .committed where execution.gate.transaction != nil:
+            execution.gate.transaction = nil
+            #if PlantedDefects
+                if self.has(.takesAnyCommitAsProof) { execution.gate.isProven = true }
+            #endif
+            return nil
+        case .committed:
+            execution.gate.isProven = self.database.newestTerm == execution.gate.term
+            return execution.gate.isProven ? nil : .leadershipLost
         }
-    }
-
-    /// Records that a wait for a commit has ended. If it covered everything that the open transaction sees, the
-    /// transaction need not wait again.
-    func noteCommittedSnapshot() {
-        if self.execution?.effects.awaitsSnapshot ?? false, self.isInTransaction, !self.overlayIsVoid {
-            self.overlay?.snapshotIsCommitted = true
-        }
-        self.execution?.effects.awaitsSnapshot = false
     }
 }
+
+#if PlantedDefects
+    extension StatementRunner {
+        func has(_ defect: EngineDefects) -> Bool { self.configuration.defects.contains(defect) }
+
+        private func plantDefectsOfGate() {
+            let execution = self.running
+            if self.has(.trustsSnapshotBeforeItOpens), let overlay = self.overlay {
+                let opensNothing = !overlay.connection.hasSnapshot && execution.run.stream.hasStepped
+                overlay.trustsSnapshot = self.isInTransaction && (overlay.trustsSnapshot || opensNothing)
+                if overlay.trustsSnapshot { execution.gate.transaction = execution.effects.commits?.last }
+            }
+            if self.has(.respondsBeforeCommit) || execution.gate.isOpen { execution.gate.transaction = nil }
+            if execution.gate.isOpen { execution.gate.needsProof = false }
+        }
+    }
+#endif

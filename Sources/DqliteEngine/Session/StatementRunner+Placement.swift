@@ -127,7 +127,7 @@ extension StatementRunner {
             case .overlay: prepared.overlay
             case .committed: prepared.sql.withUnsafeBytes { self.findReader()?.prepared.statement(for: $0) }
             }
-        if let found, !found.traits.contains(.isPragma), !found.isOutdated {
+        if let found, found.traits.isDisjoint(with: .isCompiledForEachRun), !found.isOutdated {
             return try self.found(found, tail: 0, on: view)
         }
         switch thread {
@@ -155,9 +155,9 @@ extension StatementRunner {
         return .found
     }
 
-    /// Returns `true` if the statement turned out to need the session's own connection. This happens for a PRAGMA
-    /// inside a SELECT, and for a function that a view calls. When the statement is compiled again, it runs on that
-    /// connection.
+    /// Returns `true` if the statement turned out to need the session's own connection. This happens if a view has
+    /// changed since the statement was compiled, or if an extension runs SQL. When the statement is compiled again, it
+    /// runs on that connection.
     func turnsOutToNeedOverlay(_ connection: Connection) -> Bool {
         let execution = self.running
         guard connection.authorizer.needsOverlay, !execution.run.needsOverlay else { return false }

@@ -12,7 +12,6 @@ extension StatementRunner {
                 code: FailureCode.notAuthorized,
                 message: "Prepare needs a session, because requests without one leave no state behind")
         }
-        try self.checkTransaction()
         guard self.registry.count < self.configuration.maximumStatementsPerSession else {
             throw EngineError(
                 code: FailureCode.full,
@@ -20,7 +19,6 @@ extension StatementRunner {
             )
         }
         var connection = try self.use(self.isPinned ? .overlay : .committed)
-        if connection.view == .overlay { execution.effects.sawOverlay = true }
         let compiled: Statement.Compiled
         do throws(EngineError) {
             compiled = try self.compile(sql, from: 0, on: connection, keep: true)
@@ -64,27 +62,32 @@ extension StatementRunner {
             if size <= self.configuration.maximumStatementBytesPerSession { prepared.overlay = statement }
         case .committed:
             prepared.needsOverlay = statement.traits.contains(.needsOverlay)
-            if !prepared.needsOverlay, !statement.traits.contains(.isPragma) {
+            if !prepared.needsOverlay, statement.traits.isDisjoint(with: .isCompiledForEachRun) {
                 prepared.sql.withUnsafeBytes { self.reader?.prepared.insert(statement, for: $0) }
             }
         }
     }
 
-    func finalize(_ number: UInt32) throws(EngineError) -> Execution.Response {
-        guard self.registry.remove(number) else { throw Self.unknownStatement(number) }
-        return .empty
+    func finalize(_ number: UInt32) -> Execution.Response {
+        self.registry.remove(number) ? .empty : .rejection(Self.unknownStatement(number))
     }
 
+    /// Compiles a statement. SQLite uses the schema that the connection has read last, and notices changes only when a
+    /// statement opens a snapshot. If the response comes from the compilation alone, this checks the schema instead.
     func compile(
         _ sql: UnsafeRawBufferPointer, from start: Int, on connection: Connection, keep: Bool
     ) throws(EngineError) -> Statement.Compiled {
-        do throws(EngineError) {
-            return try self.compileOnce(sql, from: start, on: connection, keep: keep)
-        } catch {
-            // SQLite uses the schema that the connection has read last, and notices changes only when a statement runs.
-            guard error.code == FailureCode.error, connection.refreshSchema() else { throw error }
-            return try self.compileOnce(sql, from: start, on: connection, keep: keep)
+        let first = Result { () throws(EngineError) in
+            try self.compileOnce(sql, from: start, on: connection, keep: keep)
         }
+        let isResponse =
+            switch first {
+            case .success(let compiled):
+                self.running.kind == .prepare || compiled.statement?.traits.contains(.isExplain) == true
+            case .failure: !connection.authorizer.needsOverlay && !self.stopFlag.isSet
+            }
+        guard isResponse, connection.refreshSchema() else { return try first.get() }
+        return try self.compileOnce(sql, from: start, on: connection, keep: keep)
     }
 
     private func compileOnce(
@@ -94,6 +97,14 @@ extension StatementRunner {
         connection.isBrief = false
         connection.progress.begin(isBrief: false)
         try self.updateDefinitions(of: connection)
+        connection.authorizer.findings.pragmaIsSetting = false
+        // A setting takes effect while it is compiled, even below EXPLAIN or before a syntax error.
+        defer {
+            if connection.authorizer.findings.pragmaIsSetting {
+                self.overlay?.hasOwnState = true
+                self.running.effects.hasChangedSession = true
+            }
+        }
         do {
             if SQLText.begins(UnsafeRawBufferPointer(rebasing: sql[start...]), with: "PRAGMA") {
                 connection.refreshSchema()
@@ -104,17 +115,12 @@ extension StatementRunner {
             // Like SQLite's own settings, this takes effect when the PRAGMA is compiled.
             if let restoresDump = connection.authorizer.findings.restoresDump { connection.restoresDump = restoresDump }
             if let timeout = connection.authorizer.findings.busyTimeout { self.writeTimeout = .milliseconds(timeout) }
-            if let statement = compiled.statement, statement.traits.contains(.isSetting) {
-                self.overlay?.hasOwnState = true
-            }
             // SQLite reads the schema when it compiles the first statement, so measure the connection only now.
             if connection.view == .overlay, let size = connection.takeNewSize() {
                 self.database.overlayOpened(by: self.number, memory: size)
             }
             return compiled
         } catch {
-            // The error may come from a schema that is not committed yet, so the response may have to wait.
-            if connection.view == .overlay { self.execution?.effects.sawOverlay = true }
             throw self.failure(error)
         }
     }
@@ -132,7 +138,7 @@ extension StatementRunner {
         if !isLast, execution.kind == .querySQL { throw Self.nonemptyTail }
         execution.run.statement = statement
         execution.rest.offset = isLast ? sql.count : compiled.tail
-        if isLast, statement.traits.isDisjoint(with: [.isPragma, .isDefinition]) {
+        if isLast, statement.traits.isDisjoint(with: [.isCompiledForEachRun, .isDefinition]) {
             let text = UnsafeRawBufferPointer(rebasing: sql[offset...])
             switch connection.view {
             case .committed: self.reader?.statements.insert(statement, for: text)

@@ -11,11 +11,9 @@ extension StatementRunner {
             if self.stopFlag.isSet { throw self.stopped() }
             switch execution.stage {
             case .begin:
+                if execution.kind == .finalize { return .finished(self.finalize(execution.script.statementID)) }
+                do { try self.checkSession() } catch { return .finished(.rejection(error)) }
                 if execution.kind == .prepare { return .finished(.statement(try self.prepare())) }
-                if execution.kind == .finalize { return .finished(try self.finalize(execution.script.statementID)) }
-                try self.checkTransaction()
-                try self.checkAbort()
-                try self.checkWriteSession()
                 // Reset the rowid, so that a request cannot see the rowid of an earlier request on the same connection.
                 if self.isStateless {
                     self.lastInsertRowID = Connection.noRowID
@@ -75,7 +73,7 @@ extension StatementRunner {
                     return .finished(.result(self.result))
                 }
                 execution.script = execution.rest
-                // Keep the view, because `continueWithoutOverlay()` checks whether the request has used the overlay.
+                // Keep the view, because the response depends on what the earlier statements have seen there.
                 execution.run = Execution.Run(view: execution.run.view)
                 execution.stage = .compile
             case .rows:
@@ -115,21 +113,12 @@ extension StatementRunner {
         return result
     }
 
-    /// Throws an error if the session has lost its transaction, TEMP objects, or settings since the last request. Each
-    /// loss is reported only once.
-    private func checkAbort() throws(EngineError) {
-        guard let abort = self.abort else { return }
-        self.abort = nil
-        throw abort
-    }
-
     /// Acquires the write lock if the statement writes, and checks that the database may be created.
     ///
     /// - Returns: A ticket if the session has to wait, or `nil` if the statement can run.
     private func acquireWriteLock() throws(EngineError) -> WriterQueue.Ticket? {
         let execution = self.running
         let statement = self.current.statement
-        if !execution.context.isBatch { execution.wasInTransaction = self.isInTransaction }
         // A client can lose its right while its transaction is open.
         let commits = self.holdsWriteLock && statement.traits.contains(.mayCommit)
         if let denial = execution.context.writeDenial, commits || statement.traits.contains(.writes) {
@@ -202,20 +191,19 @@ extension StatementRunner {
         }
         let traits = statement.traits
         if traits.contains(.readsPragma) { connection.refreshSchema() }
-        if traits.contains(.changesRows) { self.overlay?.willChangeRows(with: statement) }
-        // BEGIN, SAVEPOINT, and ROLLBACK return no data, so their responses need not wait for a commit.
-        if connection.view == .overlay, !traits.contains(.isTransactionControl) || traits.contains(.mayCommit) {
-            execution.effects.sawOverlay = true
+        if traits.contains(.changesRows) {
+            self.overlay?.willChangeRows(with: statement)
+            execution.run.earlierTotal = connection.counts.total
         }
+        execution.run.mayCommitTemporary = traits.contains(.mayCommit) && connection.isWritingTemporary
+        // Only reads can accept an older state.
+        if self.holdsWriteLock { execution.gate.isProven = false }
         // The rows of a writing statement in autocommit mode show its own changes, so hold them until it is committed.
         if traits.contains(.writes), !traits.contains(.isTemporary), statement.columnCount > 0,
             connection.isInAutocommit
         {
             execution.run.held = HeldResult(
                 limit: self.configuration.maximumHeldResult, memory: self.database.parts.sessionMemory)
-        }
-        if traits.contains(.writes), connection.isInAutocommit, self.holdsWriteLock {
-            execution.run.earlierTransaction = self.overlay?.newestTransaction
         }
         // Use a savepoint, so that only this statement is undone if its rows cannot be delivered.
         if traits.contains(.writes), statement.columnCount > 0, !traits.contains(.isPragma), !connection.isInAutocommit,
@@ -232,6 +220,7 @@ extension StatementRunner {
         }
         connection.authorizer.rejection = nil
         connection.authorizer.needsOverlay = false
+        connection.authorizer.findings.changesStatistics = traits.contains(.changesStatistics)
         connection.authorizer.remainingSelects = NestingLimit.maximumSelects
         connection.authorizer.isVacuuming = traits.contains(.isVacuum)
         connection.authorizer.deniesChanges = !self.holdsWriteLock
@@ -249,6 +238,9 @@ extension StatementRunner {
         let execution = self.running
         self.abandonStatement(execution)
         if let statement = execution.run.statement { self.forget(statement) }
+        #if PlantedDefects
+            execution.gate.isOpen = self.has(.keepsProofAfterRestart) && execution.run.stream.hasStepped
+        #endif
         execution.run = Execution.Run(
             view: execution.run.view, wasCompiledAgain: true, needsOverlay: execution.run.needsOverlay)
         execution.stage = .compile
@@ -283,26 +275,6 @@ extension StatementRunner {
         }
     }
 
-    /// Records that the current statement was committed. Call this while the session still holds the write lock,
-    /// because the newest transaction is then this one.
-    func noteCommit() {
-        let execution = self.running
-        execution.effects.hasCommitted = true
-        execution.effects.needsReceipt = true
-        execution.effects.firstCommit = execution.effects.firstCommit ?? self.overlay?.newestTransaction
-        if let connection = self.overlay?.connection { connection.definitions?.committed(on: connection) }
-    }
-
-    /// Returns `true` if the current statement has failed but was committed nevertheless. OR FAIL and RAISE(FAIL) keep
-    /// the changes before the error.
-    func hasCommittedDespiteFailure() -> Bool {
-        guard self.holdsWriteLock, let earlier = self.running.run.earlierTransaction,
-            let newest = self.overlay?.newestTransaction, newest != earlier
-        else { return false }
-        self.noteCommit()
-        return true
-    }
-
     /// Cleans up the connection after a statement has ended.
     private func endStatement() throws(EngineError) {
         let execution = self.running
@@ -323,16 +295,21 @@ extension StatementRunner {
             statement.examine(on: connection)
         }
         if self.holdsSnapshot, statement.readsMoreThanPages(on: connection) { self.snapshot.noteUnrecordedRead() }
+        if traits.contains(.changesTemporary) { self.overlay?.hasOwnState = true }
+        self.noteEnd(of: statement)
         // A session without the write lock has written nothing.
         if connection.isInAutocommit, self.holdsWriteLock, !traits.isDisjoint(with: [.writes, .mayCommit]) {
-            self.noteCommit()
+            connection.definitions?.committed(on: connection)
         }
-        if !traits.isDisjoint(with: [.isSetting, .changesTemporary]) { self.overlay?.hasOwnState = true }
         if traits.contains(.changesRows) {
             execution.effects.hasChangedRows = true
             connection.rowsHaveChanged()
         }
-        if !self.isInTransaction { self.overlay?.snapshotIsCommitted = false }
+        // SQLite reads the statistics only with the schema. Without an open transaction, this is a second one, but in
+        // the same batch.
+        if self.holdsWriteLock, traits.contains(.writes), connection.authorizer.findings.changesStatistics {
+            do { try connection.raiseSchemaVersion() } catch { throw self.failure(error) }
+        }
         try self.checkWriteLock()
         self.releaseWriteLockUnlessWriting()
     }
@@ -372,8 +349,7 @@ extension StatementRunner {
                             + "much memory; return fewer rows"))
             }
             return .paused(resumes: resumes)
-        case .awaitsCommit(let transaction): return .awaitsCommit(transaction)
-        case .awaitsLeadership: return .awaitsLeadership
+        case .waits(let wait): return .waits(wait)
         case .stopped: throw self.stopped()
         case .failed(let code):
             if !execution.run.stream.hasStepped, self.lacksWriteLock(connection) {
@@ -412,9 +388,10 @@ extension StatementRunner {
 
     private func passRows(of statement: Statement, to output: some RowOutput) -> RowStream.End {
         let execution = self.running
-        // Use copies, because `takeRowGate()` accesses the execution too.
+        // Use copies, because the gate accesses the execution too.
         var (stream, output) = (execution.run.stream, output)
-        let end = stream.run(statement, into: &output, self.stopFlag) { self.takeRowGate() }
+        let isHeld = execution.run.held != nil
+        let end = stream.run(statement, into: &output, self.stopFlag) { isHeld ? nil : self.waitOfPart() }
         (execution.run.stream, execution.run.parts) = (stream, output.parts)
         return end
     }

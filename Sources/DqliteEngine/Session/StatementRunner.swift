@@ -16,10 +16,7 @@ final class StatementRunner: @unchecked Sendable {
         case waitsForWriteLock(WriterQueue.Ticket)
         /// Continue the operation in another place.
         case moves(SlicePlace)
-        /// Wait until this transaction is applied.
-        case awaitsCommit(OverlayTransaction)
-        /// Wait until this node is known to be the leader.
-        case awaitsLeadership
+        case waits(Wait)
     }
 
     /// The number of the session, by which the database knows it.
@@ -50,9 +47,10 @@ final class StatementRunner: @unchecked Sendable {
     var holdsWriteLock = false
     /// Why the last transaction ended, unless a statement ended it as requested.
     var transactionEnd: String?
-    /// The error for a transaction, or for TEMP objects and settings, that the session has lost between requests. The
-    /// next request reports it.
+    /// The error for a transaction that the session has lost between requests. The next request reports it.
     var abort: EngineError?
+    /// Why the session has lost its TEMP objects and settings, or `nil` if it has not. All later requests fail.
+    var stateLoss: OverlayLoss?
     /// The newest transaction that an early response may have shown, until another response has waited for it.
     var shownEarly: OverlayTransaction?
     var execution: Execution?
@@ -106,19 +104,28 @@ final class StatementRunner: @unchecked Sendable {
     func begin(_ execution: Execution) {
         self.execution = execution
         if execution.kind != .finalize { self.noteStatement(of: execution) }
-        execution.wasInTransaction = self.isInTransaction
+        execution.effects.expectsTransaction = self.isInTransaction
+        (execution.gate.term, execution.gate.isProven) = (self.database.newestTerm, execution.context.isCurrent)
     }
 
     /// Throws if the request belongs to a transaction that has ended.
     func checkTransaction() throws(EngineError) {
-        guard let execution, execution.context.requiresTransaction, !self.isInTransaction else { return }
+        guard self.running.context.requiresTransaction, !self.isInTransaction else { return }
         // The error below already tells the client about the rollback.
         self.abort = nil
         let reason = self.transactionEnd.map { ": \($0)" } ?? ""
         throw EngineError(
             code: FailureCode.abortRollback,
-            message: "the request was not run because its transaction has ended\(reason)",
-            outcome: execution.effects.hasCommitted ? .committed : .notCommitted)
+            message: "the request was not run because its transaction has ended\(reason)")
+    }
+
+    /// Throws if the session has lost something since its last request. A lost transaction is reported once.
+    func checkSession() throws(EngineError) {
+        try self.checkTransaction()
+        let abort = self.abort.take()
+        if abort != nil { self.running.effects.expectsTransaction = true }
+        if let error = self.stateLoss?.errorOfLaterRequests(in: self.encoding) ?? abort { throw error }
+        try self.checkWriteSession()
     }
 
     /// Runs the operation until it ends or has to wait.
@@ -130,8 +137,13 @@ final class StatementRunner: @unchecked Sendable {
         // A session that holds the write lock must not wait for others.
         if case .pool(let query) = thread, !self.holdsWriteLock { self.stopFlag.query = query }
         defer { self.stopFlag.query = nil }
+        let loss = outcome.flatMap(self.endWait)
         switch execution.stage {
-        case .committing(let response): return self.finishCommitting(response, outcome)
+        case .committing(let response):
+            if outcome == nil { return self.finish(.stopped(self.stopFlag.reason ?? .interrupted, .waiting)) }
+            guard let loss else { return self.release(response) }
+            if execution.run.view == .overlay { self.loseOverlay(loss) }
+            return self.finish(.lost(loss))
         case .replay(let held, let part): return self.replay(held, from: part)
         case .begin:
             guard let write = execution.context.write, let floor = execution.context.resolvesAfter else { break }
@@ -143,13 +155,10 @@ final class StatementRunner: @unchecked Sendable {
         let end: SliceEnd
         do throws(EngineError) {
             if self.stopFlag.isSet { throw self.stopped() }
-            try self.continueWithoutOverlay()
-            switch outcome {
-            case nil: break
-            case .committed: self.noteCommittedSnapshot()
-            case .dropped(let loss), .unknown(let loss): throw loss.error(outcome: .notCommitted)
-            }
-            end = try self.run(at: thread)
+            end =
+                if let loss = self.continueWithoutOverlay() ?? loss { .finished(.lost(loss)) } else {
+                    try self.run(at: thread)
+                }
         } catch {
             end = .finished(.failure(error))
         }
@@ -163,164 +172,11 @@ final class StatementRunner: @unchecked Sendable {
             self.returnReader()
         }
         guard case .finished(let response) = end else {
+            self.noteCommits()
             self.endWrite(with: nil)
             return end
         }
         return self.settle(response)
-    }
-
-    /// Cleans up the connections after the operation's statements have ended. Releases the write lock unless an open
-    /// transaction still needs it.
-    ///
-    /// - Returns: The response, or the event that the response must wait for.
-    private func settle(_ response: Execution.Response) -> SliceEnd {
-        let execution = self.running
-        var response = response
-        // If the overlay was discarded, report the reason for that instead of the error that it caused here.
-        let voidReason = self.overlayIsVoid ? self.database.lastLoss : nil
-        let reason = self.stopFlag.take()
-        if case .failure(var error) = response {
-            if let reason { self.reportStop(reason) }
-            self.abandonStatement(execution)
-            if self.hasCommittedDespiteFailure() { error.outcome = .committed }
-            if case .awaitsWriteLock = execution.stage {
-                self.database.releaseWriteLock(self.number)
-                if let statement = execution.run.statement { self.overlay?.connection.resetChanges(of: statement) }
-            }
-            self.abandonBatch(after: &error, isOfStatement: reason == nil && voidReason == nil)
-            if let reason, self.rollsBack(reason) { self.overlay?.connection.rollBack() }
-            if let voidReason, execution.effects.sawOverlay {
-                error = voidReason.error(outcome: execution.effects.hasCommitted ? .unknown : .notCommitted)
-            }
-            response = .failure(error)
-            if execution.wasInTransaction, !self.isInTransaction || voidReason != nil {
-                self.transactionEnd = error.message
-            }
-        } else if !self.isInTransaction {
-            self.transactionEnd = nil
-        }
-        if self.isInTransaction, voidReason == nil { self.transactionEnd = nil }
-        self.endWrite(with: response)
-        self.allowChanges()
-        let gate = self.gate(of: execution, isFailure: { if case .failure = response { true } else { false } }())
-        if !self.isInTransaction { self.overlay?.snapshotIsCommitted = false }
-        execution.run.statement = nil
-        self.returnReader()
-        self.releaseWriteLockUnlessWriting()
-        self.checkOverlay()
-        // This response already reports the loss.
-        if voidReason != nil, execution.effects.sawOverlay, case .failure = response { self.abort = nil }
-        switch gate {
-        case .none:
-            guard !execution.effects.isEarly, self.needsProof(response, execution) else { return self.finish(response) }
-            self.execution?.stage = .committing(response)
-            return .awaitsLeadership
-        case .commit(let transaction):
-            // If the response has to wait for a commit, that commit also proves that this node is the leader.
-            let isKnown = self.database.isApplied(transaction.sequence)
-            self.execution?.stage = .committing(response)
-            return isKnown && self.needsProof(response, execution) ? .awaitsLeadership : .awaitsCommit(transaction)
-        case .void:
-            self.abort = nil
-            let loss = self.database.lastLoss
-            return self.finish(.failure(loss.error(outcome: execution.effects.hasCommitted ? .unknown : .notCommitted)))
-        }
-    }
-
-    /// Ends an operation that has waited for its commit. Replaces the response with an error if the changes were
-    /// dropped, if their outcome is unknown, or if the operation was stopped during the wait.
-    private func finishCommitting(_ response: Execution.Response, _ outcome: CommitOutcome?) -> SliceEnd {
-        let hasWritten = self.execution?.effects.hasCommitted ?? false
-        switch outcome {
-        case .committed:
-            self.noteCommittedSnapshot()
-            if self.running.effects.confirmsEarlyResponses { self.shownEarly = nil }
-            return self.finish(response)
-        case .dropped(let loss):
-            // The newest changes that the response shows were dropped, but an earlier commit of the request may have
-            // succeeded.
-            let first = self.execution?.effects.firstCommit.map {
-                self.database.outcome(of: $0.sequence, in: $0.generation)
-            }
-            return self.lost(loss, outcome: first ?? (hasWritten ? .unknown : .notCommitted))
-        case .unknown(let loss): return self.lost(loss, outcome: hasWritten ? .unknown : .notCommitted)
-        case nil:
-            var error = EngineError(self.stopFlag.reason ?? .interrupted)
-            error.message += "; it was waiting for its commit"
-            error.outcome = hasWritten ? .unknown : .notCommitted
-            return self.finish(.failure(error))
-        }
-    }
-
-    /// Ends the operation after the overlay was discarded with the changes that the response shows. An open transaction
-    /// is lost too.
-    private func lost(_ loss: OverlayLoss, outcome: WriteOutcome) -> SliceEnd {
-        self.checkOverlay()
-        self.abort = nil
-        return self.finish(.failure(loss.error(outcome: outcome)))
-    }
-
-    private func finish(_ response: Execution.Response) -> SliceEnd {
-        if case .heldRows(let held) = response {
-            self.execution?.stage = .replay(held, 0)
-            // A switch of threads would cost more than the copy.
-            return held.size <= SessionMemory.harmless ? self.replay(held, from: 0) : .moves(.pool(.query))
-        }
-        return .finished(response)
-    }
-
-    /// Sends the held parts, as fast as the sink accepts them.
-    private func replay(_ held: HeldResult, from start: Int) -> SliceEnd {
-        let sink = self.running.sink
-        var part = start
-        while true {
-            if let reason = self.stopFlag.reason {
-                self.reportStop(reason)
-                var error = EngineError(reason)
-                error.code = FailureCode.interrupted
-                // Only the rows of a batch are held in an open transaction.
-                let isOpen = self.isInTransaction
-                error.message +=
-                    "; the statement had finished and is \(isOpen ? "part of the transaction" : "committed")"
-                error.outcome = isOpen ? .unspecified : .committed
-                return .finished(.failure(error))
-            }
-            let resumes = self.resumes.value
-            let limit = sink.partLimit
-            let bytes = held.parts[part]
-            guard bytes.count <= limit else {
-                sink.blocked(bytesNeeded: bytes.count)
-                self.execution?.stage = .replay(held, part)
-                return .paused(resumes: resumes)
-            }
-            if !bytes.isEmpty {
-                sink.write(atLeast: bytes.count) { memory in
-                    memory.copyBytes(from: bytes)
-                    return bytes.count
-                }
-            }
-            part += 1
-            if part == held.parts.count { return .finished(.rows) }
-            let resumesBeforeEnd = self.resumes.value
-            guard sink.endPart(more: true) else {
-                self.execution?.stage = .replay(held, part)
-                return .paused(resumes: resumesBeforeEnd)
-            }
-        }
-    }
-
-    /// Sends the response and ends the operation.
-    func send(_ response: Execution.Response) {
-        let sink = self.running.sink
-        self.execution = nil
-        switch response {
-        case .failure(let error): sink.failure(error)
-        case .rows: _ = sink.endPart(more: false)
-        case .result(let response): sink.result(response)
-        case .statement(let response): sink.statement(response)
-        case .empty: sink.empty()
-        case .heldRows: preconditionFailure("held rows are sent before the operation ends")
-        }
     }
 
     func rollsBack(_ reason: StopReason) -> Bool {
@@ -329,7 +185,7 @@ final class StatementRunner: @unchecked Sendable {
     }
 
     /// Allows changes again. They are denied while a statement runs without the write lock.
-    private func allowChanges() {
+    func allowChanges() {
         self.reader?.connection.authorizer.deniesChanges = false
         self.overlay?.connection.authorizer.deniesChanges = false
     }
@@ -348,6 +204,9 @@ final class StatementRunner: @unchecked Sendable {
         }
         statement.reset()
         if statement.traits.contains(.changesRows) { connection.rowsHaveChanged() }
+        if !isActive, let total = execution.run.earlierTotal, connection.hasKeptRows(of: statement, since: total) {
+            self.noteChanges(of: statement)
+        }
         if execution.run.hasSavepoint, !connection.isInAutocommit {
             // If the statement itself has failed, SQLite has undone its changes, except those that OR FAIL keeps.
             // If the following command fails, the savepoint and its changes are already gone.
@@ -361,7 +220,6 @@ final class StatementRunner: @unchecked Sendable {
         self.overlay?.connection.rollBack()
         self.abort = EngineError(reason)
         self.transactionEnd = self.abort?.message
-        self.overlay?.snapshotIsCommitted = false
         self.releaseWriteLockUnlessWriting()
         self.checkOverlay()
     }

@@ -111,7 +111,6 @@ extension EngineError {
                 message: "the result was abandoned because the client did not read it for \(limit.text)")
         case .overlayLost(let loss):
             self = loss.error(outcome: .notCommitted)
-            self.message += "; the transaction was rolled back"
         case .snapshotTooOld(let limit):
             self.init(
                 code: FailureCode.abortRollback,

@@ -29,6 +29,8 @@ final class MemoryReplicator: ReplicatorWithDisks {
         /// The demand of each proposal.
         var demands: [SpaceDemand] = []
         var footprint = LogFootprint()
+        /// The requests for proof of leadership, which the test answers itself unless this is `nil`.
+        var confirmations: [@Sendable (Bool) -> Void]?
     }
 
     private let state = Mutex(State())
@@ -180,7 +182,8 @@ final class MemoryReplicator: ReplicatorWithDisks {
     var holdsLease: Bool { self.state.withLock { $0.holdsLease } }
 
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) {
-        completion(self.state.withLock { !$0.isReplaced })
+        let answer = self.state.withLock { $0.confirmations?.append(completion) == nil ? !$0.isReplaced : nil }
+        if let answer { completion(answer) }
     }
 
     func beginCheckpoint(

@@ -1,0 +1,99 @@
+internal import DqliteProtocol
+
+/// Records what a request does, and derives its outcome and its error from that (rule 35).
+extension StatementRunner {
+    /// Asks the pager which transactions the session's connection has committed. Each slice that runs statements ends
+    /// with this, because the next one may find the connection discarded.
+    func noteCommits() {
+        guard let commits = self.overlay?.takeCommits() else { return }
+        let execution = self.running
+        execution.effects.commits = (execution.effects.commits?.first ?? commits.first, commits.last)
+        execution.effects.needsReceipt = true
+    }
+
+    /// Records that a statement has succeeded.
+    func noteEnd(of statement: Statement) {
+        let execution = self.running
+        // BEGIN changes nothing, but RELEASE and ROLLBACK TO change the transaction.
+        let isControl = statement.traits.contains(.isTransactionControl)
+        if isControl ? execution.effects.expectsTransaction : statement.traits.contains(.writes) {
+            self.noteChanges(of: statement)
+        }
+        if !execution.context.isBatch { execution.effects.expectsTransaction = self.isInTransaction }
+        self.transactionEnd = nil
+    }
+
+    /// Records the changes of a statement that the pager does not report.
+    func noteChanges(of statement: Statement) {
+        let execution = self.running
+        execution.effects.hasChangedTransaction = self.isInTransaction
+        guard !self.isInTransaction, statement.traits.contains(.changesTemporary) || execution.run.mayCommitTemporary
+        else { return }
+        execution.effects.hasChangedSession = true
+    }
+
+    /// Whether changes of the request are part of the open transaction.
+    private var hasChangesInTransaction: Bool { self.running.effects.hasChangedTransaction && self.isInTransaction }
+
+    /// The fate of the request's changes, as far as this node knows now.
+    private var outcome: WriteOutcome {
+        let execution = self.running
+        // Only a committed write has a receipt.
+        if execution.context.resolvesAfter != nil { return .committed }
+        guard let (first, last) = execution.effects.commits else {
+            #if PlantedDefects
+                if self.has(.deniesStatementThatRan), self.isCommitting { return .notCommitted }
+            #endif
+            // The client must not repeat a request whose changes its session still has.
+            let remains = self.hasChangesInTransaction || (execution.effects.hasChangedSession && self.overlay != nil)
+            return remains ? .unknown : .notCommitted
+        }
+        if execution.gate.transaction == nil { return .committed }
+        let outcome = last == execution.effects.dropped ? .notCommitted : self.database.outcome(of: last)
+        return outcome == .notCommitted && first != last ? self.database.outcome(of: first) : outcome
+    }
+
+    /// Returns the error that the client gets for a response, or `nil` if the request has succeeded.
+    func error(for response: Execution.Response) -> EngineError? {
+        var error: EngineError
+        switch response {
+        case .result, .statement, .empty, .rows, .heldRows: return nil
+        case .failure(let failure), .rejection(let failure): error = failure
+        case .stopped(let reason, let moment): error = self.error(for: reason, at: moment)
+        case .lost(let loss):
+            error = loss.error(outcome: self.outcome)
+            if self.stateLoss != nil { error.message += "; \(OverlayLoss.lostState)" }
+            self.abort = nil
+        }
+        error.outcome = self.outcome
+        // Clients repeat requests that a node has rejected as not being the leader.
+        if error.code == FailureCode.notLeader, error.outcome != .notCommitted {
+            error.code = FailureCode.leadershipLost
+        }
+        if self.running.effects.expectsTransaction, !self.isInTransaction {
+            if error.code != FailureCode.abortRollback { error.message += "; the transaction was rolled back" }
+            self.transactionEnd = self.transactionEnd ?? error.message
+        }
+        return error
+    }
+
+    private func error(for reason: StopReason, at moment: Execution.Moment) -> EngineError {
+        var error = EngineError(reason)
+        switch moment {
+        case .running: break
+        case .lockedOut: error.awaitedWriteLock = true
+        case .waiting:
+            error.message += "; it was waiting for its commit"
+            if self.hasChangesInTransaction { error.message += ", and its changes are part of the transaction" }
+        case .finished where self.hasChangesInTransaction:
+            error.code = FailureCode.interrupted
+            error.message += "; the statement had finished, and its changes are part of the transaction"
+        case .finished where self.outcome == .committed:
+            error.code = FailureCode.interrupted
+            error.message += "; the statement had finished and is committed"
+        // Other codes would say that the transaction has ended.
+        case .finished: if self.isInTransaction { error.code = FailureCode.interrupted }
+        }
+        return error
+    }
+}

@@ -1,0 +1,121 @@
+internal import DqliteProtocol
+
+/// Takes a response from the end of its statements to the sink.
+extension StatementRunner {
+    /// Cleans up the connections after the operation's statements have ended. Releases the write lock unless an open
+    /// transaction still needs it.
+    ///
+    /// - Returns: The response, or the event that the response must wait for.
+    func settle(_ result: Execution.Response) -> SliceEnd {
+        let execution = self.running
+        let reason = self.stopFlag.take()
+        var response = result.isError ? self.abandonRequest(result, stoppedBy: reason) : result
+        self.noteCommits()
+        // On a discarded overlay, reads fail in many ways. Only a commit shows that they came before.
+        if execution.run.view == .overlay, self.overlay?.seen.isDiscarded == true,
+            response.isError || execution.effects.commits == nil
+        {
+            response = .lost(self.database.lastLoss)
+        }
+        self.endWrite(with: response)
+        self.allowChanges()
+        response = self.gate(response)
+        execution.run.statement = nil
+        self.returnReader()
+        self.releaseWriteLockUnlessWriting()
+        if case .lost(let loss) = result, execution.run.view == .overlay { self.loseOverlay(loss) }
+        self.checkOverlay()
+        return self.release(response)
+    }
+
+    /// Undoes what a request that has failed cannot keep.
+    ///
+    /// - Returns: Its response.
+    private func abandonRequest(_ error: Execution.Response, stoppedBy reason: StopReason?) -> Execution.Response {
+        let execution = self.running
+        var moment: Execution.Moment = execution.run.hasEnded ? .finished : .running
+        if reason != nil, self.isLockedOut(execution) { moment = .lockedOut }
+        if let reason { self.reportStop(reason) }
+        self.abandonStatement(execution)
+        if case .awaitsWriteLock = execution.stage {
+            self.database.releaseWriteLock(self.number)
+            if let statement = execution.run.statement { self.overlay?.connection.resetChanges(of: statement) }
+        }
+        let position = self.abandonBatch()
+        if let reason, self.rollsBack(reason) { self.overlay?.connection.rollBack() }
+        switch (error, reason) {
+        case (.lost(let loss), _), (_, .overlayLost(let loss)?): return .lost(loss)
+        case (_, let reason?): return .stopped(reason, moment)
+        case (.failure(var error), nil):
+            error.failedStatement = position ?? 0
+            return .failure(error)
+        default: return error
+        }
+    }
+
+    /// Ends the operation if its response has passed the gate.
+    func release(_ response: Execution.Response) -> SliceEnd {
+        let execution = self.running
+        if let wait = self.nextWait() {
+            execution.stage = .committing(response)
+            return .waits(wait)
+        }
+        if execution.gate.confirmsEarlyResponses { self.shownEarly = nil }
+        return self.finish(response)
+    }
+
+    func finish(_ response: Execution.Response) -> SliceEnd {
+        if let error = self.error(for: response) { return .finished(.failure(error)) }
+        guard case .heldRows(let held) = response else { return .finished(response) }
+        self.execution?.stage = .replay(held, 0)
+        // A switch of threads would cost more than the copy.
+        return held.size <= SessionMemory.harmless ? self.replay(held, from: 0) : .moves(.pool(.query))
+    }
+
+    /// Sends the held parts, as fast as the sink accepts them.
+    func replay(_ held: HeldResult, from start: Int) -> SliceEnd {
+        let sink = self.running.sink
+        var part = start
+        while true {
+            if let reason = self.stopFlag.reason {
+                self.reportStop(reason)
+                return self.finish(.stopped(reason, .finished))
+            }
+            let resumes = self.resumes.value
+            let limit = sink.partLimit
+            let bytes = held.parts[part]
+            guard bytes.count <= limit else {
+                sink.blocked(bytesNeeded: bytes.count)
+                self.execution?.stage = .replay(held, part)
+                return .paused(resumes: resumes)
+            }
+            if !bytes.isEmpty {
+                sink.write(atLeast: bytes.count) { memory in
+                    memory.copyBytes(from: bytes)
+                    return bytes.count
+                }
+            }
+            part += 1
+            if part == held.parts.count { return .finished(.rows) }
+            let resumesBeforeEnd = self.resumes.value
+            guard sink.endPart(more: true) else {
+                self.execution?.stage = .replay(held, part)
+                return .paused(resumes: resumesBeforeEnd)
+            }
+        }
+    }
+
+    /// Sends the response and ends the operation.
+    func send(_ response: Execution.Response) {
+        let sink = self.running.sink
+        self.execution = nil
+        switch response {
+        case .failure(let error): sink.failure(error)
+        case .rows: _ = sink.endPart(more: false)
+        case .result(let response): sink.result(response)
+        case .statement(let response): sink.statement(response)
+        case .empty: sink.empty()
+        case .heldRows, .rejection, .stopped, .lost: preconditionFailure("`finish` replaces this response")
+        }
+    }
+}
