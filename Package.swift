@@ -284,7 +284,8 @@ let package = Package(
             ],
             path: "Tests/CrashTest", swiftSettings: settings),
         .target(
-            name: "TortureChecks", dependencies: ["TestSupport"], path: "Tests/TortureChecks", swiftSettings: settings),
+            name: "TortureChecks", dependencies: ["CSQLite", "TestSupport"], path: "Tests/TortureChecks",
+            swiftSettings: settings),
         .executableTarget(
             name: "torture",
             dependencies: [

@@ -7,8 +7,9 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-// The time of day when the monotonic clocks show zero: the start of 2030.
+// The time of day at the time 0: the start of 2030.
 static const instant epoch = 1893456000 * SECOND;
+static const int64_t million = 1000000;
 
 // SplitMix64.
 uint64_t random_below(uint64_t count) {
@@ -27,9 +28,27 @@ instant duration_of(const struct timespec *time) {
     return earlier(time->tv_sec, NEVER / SECOND / 2) * SECOND + time->tv_nsec;
 }
 
+// Returns how far the monotonic clocks of this machine are ahead. The time of day is right on all machines.
+EXPORT instant simulated_clock_error(void) {
+    const struct machine *machine = &world->machines[self->machine];
+    return machine->clock_offset + (instant)((__int128)world->now * machine->drift / million);
+}
+
+EXPORT void simulated_set_clock(int machine, instant offset, int64_t drift) {
+    world->machines[machine].clock_offset = offset;
+    world->machines[machine].drift = drift;
+}
+
+instant instant_after(instant duration) {
+    int64_t drift = world->machines[self->machine].drift;
+    if (drift == 0 || duration <= 0) return world->now + duration;
+    // Round up, so that no wait ends early.
+    return world->now + (instant)((__int128)duration * million / (million + drift)) + 2;
+}
+
 instant instant_of(const struct timespec *time) {
     instant value = duration_of(time);
-    return value >= epoch ? value - epoch : value;
+    return value >= epoch ? value - epoch : instant_after(value - world->now - simulated_clock_error());
 }
 
 EXPORT int clock_gettime(clockid_t clock, struct timespec *time) {
@@ -37,7 +56,8 @@ EXPORT int clock_gettime(clockid_t clock, struct timespec *time) {
     preempt(100);
     // Work takes time, so that a loop which watches the clock ends.
     world->now += MICROSECOND / 2;
-    instant now = world->now + (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE ? epoch : 0);
+    instant now =
+        world->now + (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE ? epoch : simulated_clock_error());
     *time = (struct timespec){now / SECOND, now % SECOND};
     return 0;
 }
@@ -59,7 +79,7 @@ EXPORT time_t time(time_t *result) {
 
 EXPORT int nanosleep(const struct timespec *duration, struct timespec *rest) {
     if (!is_simulated()) return REAL(nanosleep)(duration, rest);
-    block(NULL, world->now + duration_of(duration));
+    block(NULL, instant_after(duration_of(duration)));
     return 0;
 }
 

@@ -95,7 +95,7 @@ EXPORT int timerfd_settime(int number, int flags, const struct itimerspec *time,
     if (timer->kind != TIMER) return REAL(timerfd_settime)(number, flags, time, former);
     if (former || duration_of(&time->it_interval) != 0) stop("timers that repeat are not simulated");
     instant value = duration_of(&time->it_value);
-    timer->due = value == 0 ? 0 : flags & TFD_TIMER_ABSTIME ? instant_of(&time->it_value) : world->now + value;
+    timer->due = value == 0 ? 0 : flags & TFD_TIMER_ABSTIME ? instant_of(&time->it_value) : instant_after(value);
     wake_at(self->machine, timer->poller, world->now);
     return 0;
 }
@@ -135,7 +135,7 @@ static uint32_t events_of(struct descriptor *descriptor, instant *due) {
 EXPORT int epoll_wait(int number, struct epoll_event *events, int capacity, int milliseconds) {
     if (!is_simulated()) return REAL(epoll_wait)(number, events, capacity, milliseconds);
     struct descriptor *poller = descriptor_of(number);
-    instant end = milliseconds < 0 ? NEVER : world->now + milliseconds * MILLISECOND;
+    instant end = milliseconds < 0 ? NEVER : instant_after(milliseconds * MILLISECOND);
     preempt(20);
     while (true) {
         instant due = end;

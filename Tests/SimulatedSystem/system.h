@@ -50,6 +50,9 @@ struct machine {
     instant sync_time, hangs_until;
     // The number of renamed and removed files until the process pauses, or 0.
     int names_until_pause;
+    // How far the monotonic clocks were ahead at the time 0, and how many microseconds they gain in a second.
+    instant clock_offset;
+    int64_t drift;
 };
 
 struct thread {
@@ -164,7 +167,9 @@ void await_turn(void);
 uint64_t random_below(uint64_t count);
 void random_bytes(void *bytes, size_t count);
 instant duration_of(const struct timespec *time);
-// Converts a time of any clock.
+// Returns the time at which the clocks of this machine have advanced by a duration.
+instant instant_after(instant duration);
+// Converts a time of any clock of this machine.
 instant instant_of(const struct timespec *time);
 
 // MARK: descriptors.c

@@ -176,7 +176,7 @@ static long futex(uint32_t *word, int operation, uint32_t value, const struct ti
     case FUTEX_WAIT:
     case FUTEX_WAIT_BITSET: {
         if (*word != value) return failure(EAGAIN);
-        instant due = !time ? NEVER : operation == FUTEX_WAIT ? world->now + duration_of(time) : instant_of(time);
+        instant due = !time ? NEVER : operation == FUTEX_WAIT ? instant_after(duration_of(time)) : instant_of(time);
         return block(word, due) ? 0 : failure(ETIMEDOUT);
     }
     case FUTEX_WAKE:

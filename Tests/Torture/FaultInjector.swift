@@ -143,6 +143,7 @@ final class FaultInjector: Sendable {
                 }
             }
         case .stop(let target, let lasting):
+            self.run.faultEnd = now + lasting
             var processes: [ChildProcess] = []
             for index in nodes(target) {
                 if let process = await self.nodes[index].suspend() { processes.append(process) }
@@ -179,6 +180,7 @@ final class FaultInjector: Sendable {
             let number = self.routes.delay(Set(routes), by: by)
             await pause(lasting)
             self.routes.heal(number)
+        case .lag(let target, let lag): await self.inject(lag, at: nodes(target)[0])
         case .wipe(let target, let down):
             // Wipe a node only while all nodes are voters. If a second node lost its disk before the first one had
             // caught up, acknowledged writes could be lost.
@@ -198,6 +200,20 @@ final class FaultInjector: Sendable {
             await pause(lasting)
             for index in nodes(target) { await self.nodes[index].emptyDisk() }
         }
+    }
+
+    private func inject(_ lag: Lag, at index: Int) async {
+        let end = self.run.clock.now + lag.lasting
+        self.run.faultEnd = end
+        let routes = Partition(lag.isInward ? .deaf : .mute, .node(index), .held)
+            .routes(nodes: self.nodes.count, leader: nil)
+        let number = lag.delay.map { self.routes.delay(routes, by: $0) } ?? self.routes.cut(routes, .held)
+        await pause(lag.suspension ?? .zero)
+        let process = lag.suspension == nil ? nil : await self.nodes[index].suspend()
+        await pause(end - self.run.clock.now)
+        process?.signal(SIGCONT)
+        await pause(.milliseconds(10))
+        self.routes.heal(number)
     }
 
     /// Whether all nodes have their data.

@@ -45,6 +45,8 @@ struct ReadChecker: Sendable {
     var processes: [Process]
     /// The version after the last write, and the time until which the run waited for the observers.
     var final: (version: Int, deadline: Duration)
+    /// The factor by which the lag of a read may exceed its bound, because the clock that measures it is slow.
+    var clockError = 1.0
 
     var summary: [String] {
         self.copies.map { copy in
@@ -67,7 +69,7 @@ struct ReadChecker: Sendable {
     func check() -> [Violation] {
         let writes = Timeline(self.processes.flatMap(\.events).filter { $0.action == .write })
         var violations = self.processes.flatMap {
-            Self.checkReads($0, allWrites: writes) + self.checkResults($0, allWrites: writes)
+            self.checkReads($0, allWrites: writes) + self.checkResults($0, allWrites: writes)
         }
         for copy in self.copies {
             let events = self.events(of: copy)
@@ -77,7 +79,7 @@ struct ReadChecker: Sendable {
         return violations
     }
 
-    private static func checkReads(_ process: Process, allWrites: Timeline) -> [Violation] {
+    private func checkReads(_ process: Process, allWrites: Timeline) -> [Violation] {
         let writes = Timeline(process.events.filter { $0.action == .write })
         let reads = Timeline(process.events.filter { $0.isLocalRead || $0.action == .linearizableRead })
         var violations: [Violation] = []
@@ -86,7 +88,7 @@ struct ReadChecker: Sendable {
             for (required, problem) in [
                 (writes.version(before: read.began), "misses a write of its copy"),
                 (reads.version(before: read.began), "goes backward"),
-                (allWrites.version(before: read.began - maximumLag), "lags by more than its bound"),
+                (allWrites.version(before: read.began - maximumLag * self.clockError), "lags by more than its bound"),
                 (tokenVersion ?? 0, "is older than its token"),
             ] where read.version < required {
                 violations.append(

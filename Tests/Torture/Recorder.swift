@@ -6,7 +6,8 @@ import TortureChecks
 struct RunClock: Sendable {
     let began: ContinuousClock.Instant
 
-    var now: Duration { self.began.duration(to: .now) }
+    /// All processes agree on this time, even if their simulated clocks differ.
+    var now: Duration { self.began.duration(to: .now) - SimulatedSystem.clockError }
 }
 
 /// The state that all clients of a run share.
@@ -16,6 +17,8 @@ final class RunState: Sendable {
         var errors: [String: Int] = [:]
         var violations: [Violation] = []
         var backups = 0
+        var responses = 0
+        var faultEnd = Duration.zero
         var isOver = false
     }
 
@@ -40,6 +43,12 @@ final class RunState: Sendable {
         set { self.state.withLock { $0.isOver = newValue } }
     }
 
+    /// The planned end of the latest fault that can leave a replaced leader behind.
+    var faultEnd: Duration {
+        get { self.state.withLock { $0.faultEnd } }
+        set { self.state.withLock { $0.faultEnd = newValue } }
+    }
+
     /// Returns a number that is unique in the run.
     func nextNumber() -> Int { self.counter.wrappingAdd(1, ordering: .relaxed).newValue }
 
@@ -57,10 +66,14 @@ final class RunState: Sendable {
 
     func countBackup() { self.state.withLock { $0.backups += 1 } }
 
+    /// Counts the responses that were compared with plain SQLite.
+    func countResponses(_ count: Int) { self.state.withLock { $0.responses += count } }
+
     func report(_ violation: Violation) { self.state.withLock { $0.violations.append(violation) } }
 
     var acknowledgments: [Duration] { self.state.withLock { $0.acknowledgments } }
     var backups: Int { self.state.withLock { $0.backups } }
+    var responses: Int { self.state.withLock { $0.responses } }
     var errors: [String: Int] { self.state.withLock { $0.errors } }
     var violations: [Violation] { self.state.withLock { $0.violations } }
 

@@ -32,6 +32,8 @@ struct Report: Sendable {
     var notes: [String] = []
     /// The number of backups that were saved and checked.
     var backups = 0
+    /// The number of responses to generated SQL that were compared with plain SQLite.
+    var responses = 0
     /// The local reads and the results of observers, or `nil` if the run had none.
     var reads: ReadChecker?
 
@@ -70,6 +72,7 @@ struct Report: Sendable {
                 "\(workload.database): \(total) operations: \(outcomes[.acknowledged] ?? 0) acknowledged, "
                     + "\(outcomes[.unknown] ?? 0) unknown, \(outcomes[.failed] ?? 0) failed")
         }
+        if self.responses > 0 { lines.append("responses compared with plain SQLite: \(self.responses)") }
         lines += self.reads?.summary ?? []
         if let hostility = self.hostility { lines.append(hostility.summary) }
         lines.append("faults: \(self.faults.count)")

@@ -11,7 +11,8 @@ struct Torture: AsyncParsableCommand {
         discussion: """
             Each node is a process on the loopback interface, behind a proxy that can interrupt and delay its \
             connections. Clients append to lists, transfer money, and add to sets. All responses must be strictly \
-            serializable, and at the end, all nodes must have equal database files. One more client tries to stall, \
+            serializable, and at the end, all nodes must have equal database files. Other clients run generated SQL, \
+            and each of their responses is compared with plain SQLite. One more client tries to stall, \
             crash, or fill the nodes. Some nodes are embedded in a program with clients of its own, which do not use \
             sockets. These programs and a remote client also check local reads and observers. Nodes whose files are \
             damaged must heal, and no other node may report damage.
@@ -101,8 +102,6 @@ struct Torture: AsyncParsableCommand {
         printLine(command)
         if self.plantDefect { setenv("DQLITE_PLANTED_DEFECT", "skipsVerification", 1) }
         if let plant = self.plant { setenv("DQLITE_PLANTED_DEFECT", plant, 1) }
-        // Half of the clients use the dqlite encoding, for which the nodes decide.
-        if !isUpgrade, self.seed % 2 == 1 { setenv("DQLITE_EARLY_RESPONSES", "yes", 1) }
         let directory = FileManager.default.temporaryDirectory.appending(path: "torture-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         if self.tls { try await Certificates.create(in: directory) }
@@ -115,6 +114,7 @@ struct Torture: AsyncParsableCommand {
                 hasPlantedDefect: self.plantDefect, released: self.upgradeFrom,
                 releasedVersion: self.releasedVersion),
             directory: directory)
+        if run.settings.hasEarlyResponses { setenv("DQLITE_EARLY_RESPONSES", "yes", 1) }
         let report: Report
         do {
             report = try await self.untilSignal { try await run.perform() }

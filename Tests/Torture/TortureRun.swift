@@ -27,6 +27,10 @@ struct TortureRun {
 
         /// Version 2 has no local reads or observers, and nodes with the planted defect return wrong rows forever.
         var checksReads: Bool { self.releasedVersion != 2 && !self.hasPlantedDefect }
+        /// Earlier releases give some wrong responses to generated SQL.
+        var checksSQL: Bool { self.released == nil && !self.hasPlantedDefect }
+        /// Whether the nodes have `--early-responses`, which applies to the dqlite encoding.
+        var hasEarlyResponses: Bool { self.released == nil && self.seed % 2 == 1 }
     }
 
     let settings: Settings
@@ -134,6 +138,12 @@ struct TortureRun {
                         }
                     }
                 }
+                if settings.checksSQL {
+                    let workload = SQLWorkload(
+                        run: self.run, configuration: { self.configuration(nodes, "sql.db", $0) },
+                        hasEarlyResponses: settings.hasEarlyResponses, logger: logger)
+                    group.addTask { await workload.perform(seed: settings.seed) }
+                }
                 if let backups { group.addTask { await backups.run(seed: settings.seed) } }
                 if let released = settings.released {
                     let client = self.commandLineClient(released, nodes)
@@ -190,7 +200,10 @@ struct TortureRun {
         var fullDisks = 0
         for node in nodes { fullDisks += await node.fullDisks }
         var report = await self.report(faults, fullDisks, readChecker)
-        report.hostility = hostility
+        (report.hostility, report.responses) = (hostility, self.run.responses)
+        if settings.checksSQL, report.responses == 0 {
+            report.violations.append(Violation(.node, "no response to generated SQL was checked"))
+        }
         (report.damages, report.notes, report.backups) = (injector.damages, injector.notes, self.run.backups)
         return report
     }

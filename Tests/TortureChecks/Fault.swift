@@ -14,6 +14,8 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
     case flap(Partition, every: Duration, lasting: Duration)
     /// Delays all messages from and to nodes.
     case delay(Target, by: Duration, lasting: Duration)
+    /// Delays the messages between a node and the others in one direction, and may suspend the node.
+    case lag(Target, Lag)
     /// Fills the disks of nodes.
     case disk(Target, lasting: Duration)
     /// Kills a node, and restarts it with an empty disk after some time.
@@ -42,7 +44,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
 
     /// The kinds of faults, which can be selected on the command line.
     package enum Kind: String, Hashable, Sendable, CaseIterable {
-        case kill, stop, restart, transfer, partition, flap, delay, disk, wipe, damage
+        case kill, stop, restart, transfer, partition, flap, delay, lag, disk, wipe, damage
     }
 
     package var kind: Kind {
@@ -54,6 +56,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
         case .partition: .partition
         case .flap: .flap
         case .delay: .delay
+        case .lag: .lag
         case .disk: .disk
         case .wipe: .wipe
         case .damage: .damage
@@ -69,6 +72,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
         case .partition(let partition, let lasting): "\(partition) for \(lasting.text)"
         case .flap(let partition, let every, let lasting): "\(partition) every \(every.text) for \(lasting.text)"
         case .delay(let target, let by, let lasting): "delay \(target) by \(by.text) for \(lasting.text)"
+        case .lag(let target, let lag): "lag at \(target): \(lag)"
         case .wipe(let target, let down): "replace the disk of \(target), down for \(down.text)"
         case .damage(let target, let damage): "damage \(target): \(damage)"
         case .disk(let target, let lasting): "fill the disk of \(target) for \(lasting.text)"

@@ -70,6 +70,7 @@ package struct FaultPlan: Sendable {
             return .flap(self.partition(), every: .milliseconds(50 + self.random.below(500)), lasting: lasting)
         case .delay:
             return .delay(self.target(many: true), by: .milliseconds(1 + self.random.below(150)), lasting: lasting)
+        case .lag: return .lag(self.target(many: false), Lag(using: &self.random))
         case .wipe: return .wipe(self.target(many: false), down: .milliseconds(self.random.below(3000)))
         case .damage: return .damage(self.target(many: false), self.damage())
         case .disk:

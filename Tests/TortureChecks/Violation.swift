@@ -19,6 +19,8 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case inner
         /// No serial order of the transactions explains their reads.
         case cycle
+        /// Plain SQLite gives another response in every state that the database has had.
+        case answer
         /// The total of all accounts has changed, or the balances do not match the ledger.
         case total
         /// An account has a negative balance.

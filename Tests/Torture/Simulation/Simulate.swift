@@ -6,6 +6,8 @@ import TortureChecks
 struct SeedResult: Codable, Equatable {
     var violation: String?
     var situations: [String: Int] = [:]
+    /// The number of responses that were compared with plain SQLite.
+    var responses = 0
     var time = Duration.zero
     var digest: UInt64 = 0
 
@@ -26,7 +28,9 @@ struct Simulate: ParsableCommand {
     /// Cases of `PlantedDefect`.
     private static let defectsOfPrograms = [
         "acknowledgesBeforeDurable", "removesAnyVote", "formsDuringRepair", "hidesDamageFromObservers",
-        "leadsWithoutApplying", "reservesNoSpace", "confirmsEarlyResponses",
+        "leadsWithoutApplying", "reservesNoSpace", "confirmsEarlyResponses", "keepsProofAfterRestart",
+        "trustsSnapshotBeforeItOpens", "takesAnyCommitAsProof", "hidesLostSession", "deniesStatementThatRan",
+        "provesOnlySomeErrors", "reservesOnlyWhenApplied",
     ]
 
     /// Has the options `--seed` and `--keep`.
@@ -59,6 +63,7 @@ struct Simulate: ParsableCommand {
             count += 1
             total.situations.merge(result.situations, uniquingKeysWith: +)
             total.time += result.time
+            total.responses += result.responses
             guard let violation = result.violation else {
                 printLine("Seed \(seed): no violation in \(result.time.text), digest \(result.digest)")
                 continue
@@ -72,7 +77,9 @@ struct Simulate: ParsableCommand {
             if !self.keepGoing { throw ExitCode.failure }
         }
         for situation in Situation.allCases { printLine("  \(total.situations[situation.rawValue] ?? 0) \(situation)") }
-        let missing = Situation.allCases.filter { total.situations[$0.rawValue] ?? 0 == 0 }.map(\.rawValue)
+        printLine("  \(total.responses) responses compared with plain SQLite")
+        var missing = Situation.allCases.filter { total.situations[$0.rawValue] ?? 0 == 0 }.map(\.rawValue)
+        if total.responses == 0 { missing.append("a response to generated SQL") }
         if let defect {
             printLine("FAILED: none of \(count) seeds finds \(defect)")
         } else if failures > 0 {

@@ -17,6 +17,7 @@ extension SimulatedCluster {
             case .processes: try await self.disturbProcesses(some, &random)
             case .ambushes: try await self.ambush(some[0], &random)
             case .network: await self.disturbNetwork(some, &random)
+            case .lags: await self.lag(Lag(using: &random), at: await self.someMachines(&random, leader: 8)[0])
             case .disks: await self.disturbDisks(some, &random)
             case .data: try await self.riskData(&random, until: end)
             case .transfers:
@@ -26,10 +27,10 @@ extension SimulatedCluster {
         }
     }
 
-    /// Returns usually one machine, which is often that of the leader.
-    private func someMachines(_ random: inout SeededRandom) async -> [Int] {
+    /// Returns usually one machine, which is that of the leader in at least `leader` of ten calls.
+    private func someMachines(_ random: inout SeededRandom, leader share: Int = 3) async -> [Int] {
         let (choice, all) = (random.below(10), self.wanted.shuffled(using: &random))
-        if choice < 3, let leader = try? await self.administration.status().leader { return [Int(leader)] }
+        if choice < share, let leader = try? await self.administration.status().leader { return [Int(leader)] }
         return Array(all.prefix(choice < 7 ? 1 : choice < 8 ? 2 : all.count))
     }
 
@@ -44,7 +45,9 @@ extension SimulatedCluster {
                 for number in numbers { try self.losePower(number) }
                 if numbers.count >= 3 { self.count(.powerFailureOfAll) }
             case ..<7: for number in numbers { await self.stop(number) }
-            default: for number in numbers { self.machines[number]!.process?.signal(SIGSTOP) }
+            default:
+                self.run.faultEnd = self.run.clock.now + duration
+                for number in numbers { self.machines[number]!.process?.signal(SIGSTOP) }
             }
             await pause(duration)
             for number in numbers { self.machines[number]!.process?.signal(SIGCONT) }
@@ -80,6 +83,22 @@ extension SimulatedCluster {
             }
         }
         await pause(duration)
+        self.restoreNetwork()
+    }
+
+    private func lag(_ lag: Lag, at number: Int) async {
+        self.trace("node \(number) lags: \(lag)")
+        let end = self.run.clock.now + lag.lasting
+        self.run.faultEnd = end
+        for other in Self.numbers where other != number {
+            let (from, to) = lag.isInward ? (other, number) : (number, other)
+            SimulatedSystem.setLink(from: from, to: to, isCut: lag.delay == nil, delay: lag.delay ?? self.plan.delay)
+        }
+        await pause(lag.suspension ?? .zero)
+        if lag.suspension != nil { self.machines[number]!.process?.signal(SIGSTOP) }
+        await pause(end - self.run.clock.now)
+        self.machines[number]!.process?.signal(SIGCONT)
+        await pause(.milliseconds(10))
         self.restoreNetwork()
     }
 

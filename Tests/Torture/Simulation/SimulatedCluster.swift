@@ -168,6 +168,9 @@ actor SimulatedCluster {
         }
         self.trace("node \(number) starts \(machine.hasClients ? "with" : "without") clients")
         SimulatedSystem.use(number, disk: disk)
+        // The extremes are the most likely to break a lease.
+        let drift = self.plan.drift * self.random.pick([-1, 1, Double.random(in: -1...1, using: &self.random)])
+        SimulatedSystem.setClock(of: number, aheadBy: .seconds(self.random.below(100_000)), drift: drift)
         machine.process = try ChildProcess(command.0, command.1, output: machine.log)
         self.machines[number] = machine
     }

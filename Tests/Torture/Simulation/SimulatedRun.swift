@@ -43,10 +43,11 @@ struct SimulatedRun: Sendable {
     private func finish() async -> Never {
         let situations = await self.cluster.situations
         for number in SimulatedCluster.numbers { await self.cluster.kill(number) }
+        for violation in self.run.violations.dropFirst() { self.cluster.trace("further violation: \(violation)") }
         let counts = Dictionary(uniqueKeysWithValues: situations.map { ($0.rawValue, $1) })
         SeedResult(
             violation: self.run.violations.first?.description.replacing(self.cluster.directory, with: ""),
-            situations: counts, time: self.run.clock.now, digest: SimulatedSystem.digest
+            situations: counts, responses: self.run.responses, time: self.run.clock.now, digest: SimulatedSystem.digest
         ).save(in: self.cluster.directory)
         exit(0)
     }
@@ -71,6 +72,7 @@ struct SimulatedRun: Sendable {
                         number: number + 1, client: try await client.database(named: workload.database))
                     group.addTask { await own.run(workload, seed: self.seed, run: self.run) }
                 }
+                group.addTask { await self.generatedSQL.perform(seed: self.seed &* 43) }
                 for number in 1...3 { group.addTask { try await self.runTenant(number, client) } }
                 group.addTask {
                     try await SimulatedOperator(client: client, cluster: self.cluster).run(seed: ~self.seed)
@@ -149,6 +151,17 @@ struct SimulatedRun: Sendable {
         }
     }
 
+    private var generatedSQL: SQLWorkload {
+        SQLWorkload(
+            run: self.run,
+            configuration: { encoding in
+                var configuration = self.cluster.configuration(Self.marks)
+                configuration.connection.encoding = encoding
+                return configuration
+            }, hasEarlyResponses: self.cluster.plan.hasEarlyResponses, clockError: self.cluster.plan.clockError,
+            logger: self.cluster.logger)
+    }
+
     private func runTenant(_ number: Int, _ client: DqliteClient) async throws {
         let name = "tenant-\(number).db"
         var tenant = SimulatedTenant(
@@ -195,7 +208,9 @@ struct SimulatedRun: Sendable {
             return ReadChecker.Process(
                 copy: files.journal, events: try paths.flatMap { try Journal.entries(ReadEvent.self, path: $0) })
         }
-        let checker = ReadChecker(copies: [self.files.journal], processes: processes, final: (0, .zero))
+        let checker = ReadChecker(
+            copies: [self.files.journal], processes: processes, final: (0, .zero),
+            clockError: self.cluster.plan.clockError)
         for violation in checker.check() { self.run.report(violation) }
     }
 

@@ -27,6 +27,19 @@ enum SimulatedSystem {
             CInt(machine), disk)
     }
 
+    /// Sets the monotonic clock of a machine that has no process. It then gains `drift` seconds in each second.
+    static func setClock(of machine: Int, aheadBy offset: Duration, drift: Double) {
+        let call: @convention(c) (CInt, Int64, Int64) -> Void = Self.function("simulated_set_clock")
+        call(CInt(machine), Self.nanoseconds(offset), Int64(drift * 1e6))
+    }
+
+    /// How far the monotonic clock of this process is ahead of the true time. It is zero outside of a simulation.
+    static var clockError: Duration { .nanoseconds(Self.readClockError?() ?? 0) }
+
+    private static let readClockError = dlsym(dlopen(nil, RTLD_NOW), "simulated_clock_error").map {
+        unsafeBitCast($0, to: (@Sendable @convention(c) () -> Int64).self)
+    }
+
     /// Kills the process of a machine, without closing its connections.
     static func turnOff(_ machine: Int) {
         (Self.function("simulated_turn_off") as @convention(c) (CInt) -> Void)(CInt(machine))

@@ -3,7 +3,7 @@ import TestSupport
 /// The choices that a seed makes before its run begins.
 struct SimulationPlan: Sendable {
     /// The kinds of faults. Each kind happens independently of the others.
-    enum Lane: String, CaseIterable { case processes, ambushes, network, disks, data, transfers }
+    enum Lane: String, CaseIterable { case processes, ambushes, network, lags, disks, data, transfers }
 
     /// The machines of the first voters.
     static let founders = 1...3
@@ -26,8 +26,14 @@ struct SimulationPlan: Sendable {
     let delay: Duration
     let syncTime: Duration
     let hasLargeSegments: Bool
+    let hasEarlyResponses: Bool
+    /// The largest share by which a monotonic clock is fast or slow. Rule 28 allows 10% between two clocks.
+    let drift: Double
     /// The lines of the nodes' settings files.
     let settings: [String]
+
+    /// The factor by which a time can be longer than a node measures.
+    var clockError: Double { 1 / (1 - self.drift) }
 
     /// - Parameter duration: The time with random faults. If it is given, the run has no ordeals.
     init(seed: UInt64, duration: Duration?) {
@@ -45,11 +51,13 @@ struct SimulationPlan: Sendable {
         // With large segments, a full disk stops the databases before the log.
         let (segmentSize, memory) = random.pick([(1, 4), (1, 16), (1, 256), (16, 2), (16, 4)])
         self.hasLargeSegments = segmentSize > 1
+        (self.hasEarlyResponses, self.drift) = (random.once(in: 3), random.pick([0, 0.001, 0.05, 0.05]))
         self.settings = [
             "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=\(segmentSize)MiB",
             "MEMORY_LIMIT=\(memory)MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
             "CHECKPOINT_IDLE_LIMIT=\(random.pick([1, 5, 30]))s", "LEASES=\(random.pick(["yes", "yes", "no"]))",
             "REPLACEMENT_DELAY=\(random.pick([3, 10, 60]))s", "UPGRADE_DELAY=2s",
+            "EARLY_RESPONSES=\(self.hasEarlyResponses ? "yes" : "no")",
         ].map { "DQLITE_" + $0 }
     }
 }
