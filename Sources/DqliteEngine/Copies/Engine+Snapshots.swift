@@ -16,27 +16,34 @@ extension Engine {
     /// checkpoints continue.
     ///
     /// - Parameters:
-    ///   - dispensable: The databases of which the receiver has no good copy. If they are damaged, the snapshot
-    ///     reports them as lost.
+    ///   - logStart: The index after which the log has all entries. With it, the snapshot reports damaged databases
+    ///     as lost, and says which copies could still repair them.
     ///   - keepEntries: Receives the index at which the snapshot begins. It is called before this method returns, and
     ///     before any later entry can be released, because the receiver of the snapshot needs those entries. It must
     ///     not block or call the engine.
-    /// - Throws: An error if the engine is closed or has not recovered, or if another database is damaged.
+    /// - Throws: An error if the engine is closed or has not recovered, or if a database is damaged and there is no
+    ///   `logStart`.
     public func beginCopy(
-        dispensable: Set<DatabaseKey> = [], keepEntries: (LogIndex) -> Void
+        reportingLossesWith logStart: LogIndex? = nil, keepEntries: (LogIndex) -> Void
     ) throws(EngineError) -> EngineCopy {
         let damage = self.damage
-        if let problem = damage.filter({ !dispensable.contains($0.key) }).values.min() {
+        if logStart == nil, let problem = damage.values.min() {
             throw EngineError(code: FailureCode.corrupt, message: problem)
         }
-        let (start, names) = try self.state.withLock { state throws(EngineError) in
+        let (start, names, oldestUsable) = try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
             let start = self.savedIndex(&state)
             keepEntries(start)
             state.copyStarts.append(start)
-            return (start, state.keys.union(damage.keys).sorted())
+            var oldestUsable: [DatabaseKey: LogIndex] = [:]
+            for key in damage.keys {
+                let done = state.progress(of: key)?.done ?? .zero
+                oldestUsable[key] = max(LogIndex(1), min(done > .zero ? done : start, logStart ?? start))
+            }
+            // A receiver that refuses a loss does so before it has stored any large file.
+            return (start, damage.keys.sorted() + state.keys.subtracting(damage.keys).sorted(), oldestUsable)
         }
-        return EngineCopy(of: self, start: start, names: names, lost: Set(damage.keys))
+        return EngineCopy(of: self, start: start, names: names, lost: Set(damage.keys), oldestUsable: oldestUsable)
     }
 
     /// Begins a snapshot of one database, for a node whose own copy is damaged. That node takes the entries after the
@@ -59,6 +66,22 @@ extension Engine {
         // If the start is too old for the receiver, its next attempt gets a newer one.
         database?.hastenCheckpoint()
         return EngineCopy(of: self, start: start, names: [key], lost: isLost ? [key] : [])
+    }
+
+    /// Returns the index at which a snapshot of one database will start after the next checkpoint, or `nil` if this
+    /// node has no good copy. It is zero while the engine recovers, and cannot send its copy.
+    package func reach(ofCopy key: DatabaseKey) -> LogIndex? {
+        self.state.withLock { state in
+            // This brings the applied index up to date.
+            _ = self.savedIndex(&state)
+            guard self.problem(of: key) == nil, state.appliedIndex > .zero || state.keys.contains(key) else {
+                return nil
+            }
+            guard !state.isRecovering else { return .zero }
+            // No checkpoint can copy a batch whose last part is missing.
+            let unfinished = state.databases[key]?.database.state.withLock { $0.parts?.first }
+            return min(state.appliedIndex, unfinished?.previous ?? state.appliedIndex)
+        }
     }
 
     /// No snapshot of all databases that begins from now on starts before this index.

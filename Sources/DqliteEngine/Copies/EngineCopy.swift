@@ -20,6 +20,9 @@ public final class EngineCopy: Sendable {
         /// The maximum number of bytes to read. Bytes that are added to the file later belong to entries after the
         /// start of the snapshot.
         public var size: Int
+        /// If a snapshot of all databases reports this one as lost: the oldest entry at which a copy may end so that
+        /// this node's log can complete it.
+        package var oldestUsableCopy: LogIndex?
     }
 
     /// The state of a file that was read.
@@ -68,11 +71,16 @@ public final class EngineCopy: Sendable {
     private let state: Mutex<State>
     /// The databases of which this node has no good copy.
     private let lost: Set<DatabaseKey>
+    private let oldestUsable: [DatabaseKey: LogIndex]
 
-    init(of engine: Engine, start: LogIndex, names: [DatabaseKey], lost: Set<DatabaseKey>) {
+    init(
+        of engine: Engine, start: LogIndex, names: [DatabaseKey], lost: Set<DatabaseKey>,
+        oldestUsable: [DatabaseKey: LogIndex] = [:]
+    ) {
         self.engine = engine
         self.start = start
         self.lost = lost
+        self.oldestUsable = oldestUsable
         self.size = names.filter { !lost.contains($0) }
             .reduce(0) { $0 + ((try? DatabaseFile(path: "\(engine.directory)/\($1)"))?.size ?? 0) }
         self.state = Mutex(State(names: names[...], newestIntent: start))
@@ -92,7 +100,7 @@ public final class EngineCopy: Sendable {
             while let name = state.names.popFirst() {
                 guard let file = try self.open(name) else { continue }
                 state.current = file
-                return File(name: name.name, size: file.size)
+                return File(name: name.name, size: file.size, oldestUsableCopy: self.oldestUsable[name])
             }
             return nil
         }

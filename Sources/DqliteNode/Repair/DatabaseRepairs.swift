@@ -5,6 +5,8 @@ import Synchronization
 final class DatabaseRepairs: Sendable {
     /// The number of large databases that a member fetches at the same time, and likewise that of small ones.
     static let maximumTransfers = 4
+    /// The longest pause between two attempts to repair a database.
+    static let longestPause = Duration.seconds(2)
     /// The largest size of a small database, in bytes.
     private static let smallSize = 16 << 20
     /// How long a member must report that it has no usable copy. Before that, it may only be starting or catching up.
@@ -28,6 +30,8 @@ final class DatabaseRepairs: Sendable {
         var disputed: Set<DatabaseKey> = []
         /// The number of databases that this member is sending to each other one.
         var sending: [NodeID: Int] = [:]
+        /// When this member first kept an outdated copy from a snapshot, and its applied index at that time.
+        var offer: (index: LogIndex, since: ContinuousClock.Instant)?
     }
 
     private let state = Mutex(State())
@@ -95,9 +99,15 @@ final class DatabaseRepairs: Sendable {
         self.state.withLock { $0.repairs[key]?.withoutCopy ?? [] }
     }
 
-    /// Returns the damaged databases of which a member has no usable copy, so that a snapshot cannot destroy one.
-    func databasesWithoutCopy(on node: NodeID) -> Set<DatabaseKey> {
-        self.state.withLock { Set($0.repairs.filter { $0.value.withoutCopy.contains(node) }.keys) }
+    /// Returns whether the other members have had time to fetch a good copy that the sender of a snapshot cannot use.
+    ///
+    /// - Parameter index: The applied index. It changes with a snapshot, and the time then starts again.
+    func hasOfferedCopies(at index: LogIndex, now: ContinuousClock.Instant = .now) -> Bool {
+        self.state.withLock { state in
+            let offer = state.offer.flatMap { $0.index == index ? $0 : nil } ?? (index: index, since: now)
+            state.offer = offer
+            return now - offer.since > Self.longestPause + .seconds(1)
+        }
     }
 
     /// Returns the members that agree if this node's copy differs from theirs, or `nil` if it does not.

@@ -17,17 +17,21 @@ extension Member {
         self.storedConfiguration.servers.filter { $0.id != self.id && $0.role != .spare }.map(\.id)
     }
 
+    /// Whether the version of the cluster allows the repair of single databases, and snapshots without some.
+    var repairsSingleDatabases: Bool { self.storedConfiguration.version >= .databaseRepairs }
+
     /// Whether another node can take over or provide a copy if a database is damaged.
     var hasOtherCopies: Bool {
-        self.hasOtherVoters || (self.storedConfiguration.version >= .databaseRepairs && !self.otherCopies.isEmpty)
+        self.hasOtherVoters || (self.repairsSingleDatabases && !self.otherCopies.isEmpty)
     }
 
     /// Reports a damaged database, and begins its repair, or that of the whole node if the cluster is too old.
     func found(_ problem: String, in key: DatabaseKey) {
         let damage = Damage(problem: problem, isDifference: self.repairs.majority(for: key) != nil)
         // A snapshot with a lost database can begin before the entry that has raised the version.
-        guard self.storedConfiguration.version >= .databaseRepairs || self.log.status.checkpoints[key]?.isLost == true
-        else { return self.found(damage) }
+        guard self.repairsSingleDatabases || self.log.status.checkpoints[key]?.isLost == true else {
+            return self.found(damage)
+        }
         self.logger.log(damage, in: key)
         guard self.repairs.begin(key) else { return }
         self.state.change { $0.hasDamagedDatabases = true }
@@ -38,7 +42,7 @@ extension Member {
     private func repair(_ key: DatabaseKey) async {
         var reminder = ContinuousClock.now + .seconds(3)
         // Only cancellation ends the loop with an error.
-        try? await Backoff(first: .milliseconds(50), longest: .seconds(2)).retry {
+        try? await Backoff(first: .milliseconds(50), longest: DatabaseRepairs.longestPause).retry {
             guard let engine = self.engines.engine else { return false }
             guard let problem = engine.problem(of: key) else { return self.repairs.end(key) }
             do {
@@ -76,9 +80,11 @@ extension Member {
             return self.id
         }
         let (others, majority) = (self.otherCopies.shuffled(), self.repairs.majority(for: key) ?? [])
+        // A spare may still have a copy from an earlier role, which it would not give up for a snapshot.
+        let spares = self.storedConfiguration.servers.filter { $0.id != self.id && $0.role == .spare }.map(\.id)
         var (reasons, silent) = ([String](), Set<NodeID>())
         for node in others.filter({ majority.contains($0.rawValue) })
-            + others.filter({ !majority.contains($0.rawValue) })
+            + others.filter({ !majority.contains($0.rawValue) }) + spares
         {
             do {
                 try await repair.fetch(from: node)
@@ -104,7 +110,7 @@ extension Member {
                 metadata: ["dqlite.database": "\(key)"])
         }
         if let oldFile { reasons.append("\(oldFile) may be intact, so salvage the database from this node") }
-        throw SnapshotError(.peer, others.isEmpty ? "there is no other member" : reasons.joined(separator: "; "))
+        throw SnapshotError(.peer, reasons.isEmpty ? "there is no other member" : reasons.joined(separator: "; "))
     }
 
     private var isLogAtLimit: Bool {

@@ -72,9 +72,7 @@ extension Member {
             do throws(EngineError) {
                 try Engine.checkFileName(name)
                 let key = DatabaseKey(name)
-                // The receiver of a disputed copy would agree with this node, and the two could outvote the right one.
-                let isMember = self.driver.view.configuration[node] != nil
-                return try engine.beginCopy(of: key, withholding: !isMember || self.repairs.disputed.contains(key))
+                return try engine.beginCopy(of: key, withholding: self.withholds(key, from: node))
             } catch {
                 self.repairs.endSending(to: node)
                 throw SnapshotError(.engine, error.message)
@@ -82,5 +80,21 @@ extension Member {
         } ended: {
             self.repairs.endSending(to: node)
         }
+    }
+
+    private func withholds(_ key: DatabaseKey, from node: NodeID) -> Bool {
+        // The receiver of a disputed copy would agree with this node, and the two could outvote the right one.
+        self.driver.view.configuration[node] == nil || self.repairs.disputed.contains(key)
+    }
+
+    /// Keeps a good copy until the sender has fetched it. If the sender cannot use it, keeps it only until the other
+    /// members have had their turn, because this node could otherwise never catch up.
+    func checkLoss(of key: DatabaseKey, on sender: NodeID, oldestUsableCopy: LogIndex) throws(SnapshotError) {
+        guard let engine = self.engines.engine else { throw SnapshotError(.cancelled, "the engine is closed") }
+        guard let reach = engine.reach(ofCopy: key) else { return }
+        let isUsable = reach >= oldestUsableCopy && !self.withholds(key, from: sender)
+        guard isUsable || !self.repairs.hasOfferedCopies(at: self.driver.appliedIndex) else { return }
+        throw SnapshotError(
+            .rejected, "node \(self.id) keeps its good copy of the database \"\(key)\", which node \(sender) lacks")
     }
 }

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteLog
 package import DqliteRaft
 package import DqliteThreads
 package import NIOCore
@@ -15,12 +16,24 @@ package protocol SnapshotMember: AnyObject, Sendable {
     func beginSnapshot(
         for node: NodeID, keepEntries: (LogIndex) -> Void
     ) throws -> (start: LogIndex, source: any SnapshotSource)
+    /// Throws unless this node can give up its copy of a database that the sender of a snapshot has lost (rule 45).
+    /// May block on disk I/O.
+    ///
+    /// - Parameter oldestUsableCopy: The oldest entry at which a copy may end so that the sender's log can complete it.
+    func checkLoss(of key: DatabaseKey, on sender: NodeID, oldestUsableCopy: LogIndex) throws(SnapshotError)
     /// Opens a connection to a member.
     func connect(to node: NodeID) throws -> EventLoopFuture<any Channel>
     /// Closes the engine before a snapshot replaces its files. Blocks on disk I/O.
     func closeEngine()
     /// Opens the files of a snapshot, which have all entries up to `applied`. Blocks on disk I/O.
     func openEngine(applied: LogIndex) throws -> any ApplierEngine
+}
+
+extension SnapshotMember {
+    /// A node that repairs no single databases accepts no loss.
+    package func checkLoss(of key: DatabaseKey, on sender: NodeID, oldestUsableCopy: LogIndex) throws(SnapshotError) {
+        throw SnapshotError(.rejected, "the node cannot do without the database \"\(key)\"")
+    }
 }
 
 /// The threads of ``Snapshots``; see `ThreadOwner`. Those of the simulator take turns.
@@ -43,8 +56,8 @@ extension Member: SnapshotMember {
         if self.state.current.isDisputed || self.driver.awaitsComparison.load(ordering: .relaxed) {
             throw SnapshotError(.cancelled, "this node's data differs from another copy, or was not compared yet")
         }
-        let copy = try engine.beginCopy(
-            dispensable: self.repairs.databasesWithoutCopy(on: node), keepEntries: keepEntries)
+        let logStart = self.repairsSingleDatabases ? self.log.firstIndex.previous : nil
+        let copy = try engine.beginCopy(reportingLossesWith: logStart, keepEntries: keepEntries)
         return (copy.start, EngineSnapshotSource(copy))
     }
 

@@ -12,6 +12,9 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
+    /// Throws unless the node can give up its copy of a database that the sender has lost (rule 45). May block.
+    typealias LossCheck = @Sendable (_ name: String, _ oldestUsableCopy: LogIndex) throws(SnapshotError) -> Void
+
     private enum State {
         case waitingForOffer
         /// The node is deciding whether to accept the offer.
@@ -28,6 +31,7 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
     private let settings: SnapshotSettings
     private let threads: DiskThreads
     private let accept: @Sendable (SnapshotOffer, EventLoopPromise<Void>) -> Void
+    private let checkLoss: LossCheck?
     private let completed: @Sendable (Result<Storage.Installation, SnapshotError>) -> Void
     private var processor: NIOSingleStepByteToMessageProcessor<SnapshotFrameDecoder>
     private var state = State.waitingForOffer
@@ -42,18 +46,20 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
     /// - Parameters:
     ///   - open: Creates the storage for a snapshot that the node has accepted. May block on disk I/O.
     ///   - accept: Completes the promise if the node wants the snapshot. Otherwise, fails it with the reason.
+    ///   - checkLoss: Decides about each database that the sender has lost. Without it, the receiver accepts no loss.
     ///   - completed: Called once, on the event loop, with the durable snapshot to install, or with an error after
     ///     the files are removed.
     init(
         settings: SnapshotSettings, threads: DiskThreads,
         open: @escaping @Sendable (SnapshotOffer) throws(SnapshotError) -> Storage,
-        accept: @escaping @Sendable (SnapshotOffer, EventLoopPromise<Void>) -> Void,
+        accept: @escaping @Sendable (SnapshotOffer, EventLoopPromise<Void>) -> Void, checkLoss: LossCheck? = nil,
         completed: @escaping @Sendable (Result<Storage.Installation, SnapshotError>) -> Void
     ) {
         self.open = open
         self.settings = settings
         self.threads = threads
         self.accept = accept
+        self.checkLoss = checkLoss
         self.completed = completed
         self.processor = NIOSingleStepByteToMessageProcessor(
             SnapshotFrameDecoder(maximumChunkSize: settings.maximumChunkSize))
@@ -104,7 +110,11 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
                 self.fail(error)
             }
         case (.receiving, .file(let file)):
-            self.write { snapshot throws(SnapshotError) in try snapshot.beginFile(file.name, size: file.size) }
+            let checkLoss = file.oldestUsableCopy > 0 ? self.checkLoss : nil
+            self.write(acceptingLoss: checkLoss != nil) { snapshot throws(SnapshotError) in
+                try snapshot.beginFile(file.name, size: file.size)
+                try checkLoss?(file.name, LogIndex(file.oldestUsableCopy))
+            }
         case (.receiving, .chunk(let offset, let bytes)):
             self.write { snapshot throws(SnapshotError) in
                 try bytes.withReadableMemory { memory throws(SnapshotError) in
@@ -186,7 +196,8 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
     }
 
     /// Changes the received files on a disk thread, and reports the progress to the sender.
-    private func write(_ body: @escaping @Sendable (Storage) throws(SnapshotError) -> Void) {
+    private func write(acceptingLoss: Bool = false, _ body: @escaping @Sendable (Storage) throws(SnapshotError) -> Void)
+    {
         guard let snapshot = self.snapshot, let eventLoop = self.eventLoop else { return }
         self.state = .busy
         self.stopTimeout()
@@ -198,7 +209,10 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
             // The snapshot may have been abandoned while the disk thread was working.
             guard case .busy = self.state else { return self.discard() }
             switch result {
-            case .success(let size): self.respond(.progress(SnapshotProgress(size: UInt64(size))))
+            case .success(let size):
+                var progress = SnapshotProgress(size: UInt64(size))
+                progress.acceptsLoss = acceptingLoss
+                self.respond(.progress(progress))
             case .failure(let error):
                 self.state = .receiving
                 self.fail(Self.error(error))

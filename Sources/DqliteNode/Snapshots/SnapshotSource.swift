@@ -15,7 +15,8 @@ package protocol SnapshotSource: Sendable {
 
 /// A piece of a snapshot.
 package enum SnapshotPiece: Hashable, Sendable {
-    case file(name: String, size: Int)
+    /// The start of a file. See ``EngineCopy/File``.
+    case file(name: String, size: Int, oldestUsableCopy: LogIndex? = nil)
     case bytes(ByteBuffer)
     /// The end of a file, which may contain pages of entries up to `intent`. See ``EngineCopy/FileEnd``.
     case fileEnd(intent: LogIndex, digest: UInt64 = 0, definitions: [UInt8] = [])
@@ -40,7 +41,7 @@ package final class EngineSnapshotSource: SnapshotSource {
                         return .end(newestIntent: self.copy.finish())
                     }
                     isInFile = true
-                    return .file(name: file.name, size: file.size)
+                    return .file(name: file.name, size: file.size, oldestUsableCopy: file.oldestUsableCopy)
                 }
                 let bytes = try self.read(maximumSize)
                 if bytes.readableBytes > 0 { return .bytes(bytes) }

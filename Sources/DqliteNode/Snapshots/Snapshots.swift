@@ -172,7 +172,9 @@ package final class Snapshots: Sendable {
                 size: offer.size, space: member.driver.space, step: self.step)
         }
         let receiver = SnapshotReceiver(settings: self.settings, threads: self.disk, open: open, accept: accept) {
-            result in
+            name, oldest throws(SnapshotError) in
+            try member.checkLoss(of: DatabaseKey(name), on: node, oldestUsableCopy: oldest)
+        } completed: { result in
             switch result {
             case .success(let installation):
                 // If the member has ended, the next start finds the snapshot and installs it.

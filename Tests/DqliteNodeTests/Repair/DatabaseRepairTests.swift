@@ -175,6 +175,79 @@ import Testing
         }
     }
 
+    @Test(arguments: [DqliteRole.voter, .standby]) func lostDatabaseKeepsNoNewMemberOut(role: DqliteRole) async throws {
+        try await RepairCluster.with { cluster in
+            let sum = try await cluster.run(Self.sum, on: "other")
+            try await cluster.stop(1, 2, 3)
+            for id: UInt64 in 1...3 { try await cluster.nodes.start(id) { $0.smallLogSize = 3 << 20 } }
+            try await Self.damageAllCopies(of: ["test"], in: cluster)
+            try await Self.fillLog(of: cluster, rows: Self.rowsBeyondCache)
+            try await cluster.nodes.start(4, role: role)
+            func refusals() -> [String] { cluster.logged("Cannot send").filter { $0.contains("is damaged") } }
+            try await cluster.wait { !(cluster.logged("Installed a snapshot") + refusals()).isEmpty }
+            try #require(refusals() == [])
+            try await cluster.nodes.waitUntil { $0.servers.contains { $0.id == 4 && $0.role == role } }
+            try await cluster.waitForFiles(of: [4], names: ["other"])
+            let file = cluster.directory(4) + ".copy"
+            try FileManager.default.copyItem(atPath: cluster.directory(4) + "/databases/other", toPath: file)
+            #expect(try PlainSQLite.rows(in: file, Self.sum) == ["\(try #require(sum))"])
+            try await cluster.client.deleteDatabase(named: "test")
+            while try await !cluster.verify().isEmpty { try await Task.sleep(for: .milliseconds(50)) }
+        }
+    }
+
+    /// The damaged nodes cannot fetch the copy before the snapshot arrives.
+    @Test(arguments: [false, true]) func receiverKeepsTheLastGoodCopy(isSpare: Bool) async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.stop(1, 2)
+            for id: UInt64 in 1...2 { try await cluster.nodes.start(id) { $0.smallLogSize = 3 << 20 } }
+            try await cluster.makeLeader(1)
+            try await cluster.stop(3)
+            let administration = DqliteCluster(members: cluster.nodes.addresses, logger: RecordedCluster.logger)
+            if isSpare { try await administration.assign(.spare, to: 3) }
+            try await Self.fillLog(of: cluster, rows: Self.rowsBeyondCache)
+            let isOpen = Watchers(false)
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                defer { isOpen.change { $0 = true } }
+                try await Self.holdUpFetches(on: [1, 2], in: cluster, until: isOpen, &group)
+                for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
+                try await cluster.verify()
+                try await cluster.nodes.start(3)
+                // The call can time out, but the leader continues to bring the node up to date.
+                if isSpare { group.addTask { try? await administration.assign(.standby, to: 3) } }
+                // The fourth refusal comes after more time than an outdated copy would get.
+                func refusals() -> Int { cluster.logged("Cannot send").count { $0.contains("keeps its good copy") } }
+                try await cluster.wait { refusals() >= 4 || !cluster.logged("Installed a snapshot").isEmpty }
+                try #require(cluster.logged("Installed a snapshot").isEmpty)
+            }
+            try await cluster.wait { cluster.logged("Repaired a database").count == 2 }
+            try await cluster.wait { !cluster.logged("Installed a snapshot").isEmpty }
+            #expect(try await cluster.run("SELECT count(*) FROM t WHERE v LIKE '% owes 100 %'", on: "test") == 2000)
+        }
+    }
+
+    /// The only good copy lacks a write that no log has anymore.
+    @Test func outdatedCopyKeepsNoMemberBehind() async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.stop(1, 2, 3)
+            let good = try Data(contentsOf: URL(filePath: cluster.directory(3) + "/databases/test"))
+            for id: UInt64 in 1...2 { try await cluster.nodes.start(id) { $0.smallLogSize = 3 << 20 } }
+            try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1501")
+            try await cluster.waitForFiles(of: [1, 2])
+            try await Self.fillLog(of: cluster, rows: Self.rowsBeyondCache)
+            for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
+            try await cluster.verify()
+            try await cluster.nodes.start(3)
+            try await cluster.wait {
+                !cluster.logged("Installed a snapshot").isEmpty || cluster.logged("Cannot send").count > 5
+            }
+            try #require(!cluster.logged("Installed a snapshot").isEmpty)
+            #expect(cluster.logged("Cannot send").contains { $0.contains("keeps its good copy") })
+            #expect(cluster.logged("Repaired a database").isEmpty)
+            #expect(try Data(contentsOf: URL(filePath: cluster.directory(3) + "/databases/test")) == good)
+        }
+    }
+
     /// The copy starts at an entry of another database, and the snapshot before that.
     @Test(arguments: [false, true]) func repairedDatabaseTravelsInAnOlderSnapshot(isRecent: Bool) async throws {
         try await RepairCluster.with { cluster in
@@ -415,6 +488,26 @@ import Testing
             states[0].file[20000] ^= 1
             #expect(try digest(of: states[0].file, through: 1) != states[1].progress.digest)
         }
+    }
+
+    /// Takes all permits for fetches of small databases.
+    private static func holdUpFetches(
+        on ids: [UInt64], in cluster: RepairCluster, until isOpen: Watchers<Bool>,
+        _ group: inout ThrowingTaskGroup<Void, any Error>
+    ) async throws {
+        let held = Watchers(0)
+        for id in ids {
+            let repairs = try #require(cluster.nodes.node(id)?.member.withLock { $0 }).repairs
+            for _ in 0..<DatabaseRepairs.maximumTransfers {
+                group.addTask {
+                    try await repairs.withPermit(size: 0) {
+                        held.change { $0 += 1 }
+                        try await isOpen.wait(until: { $0 })
+                    }
+                }
+            }
+        }
+        try await held.wait(until: { $0 == ids.count * DatabaseRepairs.maximumTransfers })
     }
 
     private static func damageAllCopies(of names: [String], in cluster: RepairCluster) async throws {

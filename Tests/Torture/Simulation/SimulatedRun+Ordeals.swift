@@ -42,6 +42,7 @@ extension SimulatedRun {
         }
         // The longest time until a checkpoint.
         await pause(.seconds(35))
+        if random.once(in: 2) { try await self.surviveLastCopyOnLaggingNode(of: name, client, &random) }
         for number in await self.cluster.wanted {
             await self.cluster.damage(number, Damage(way: .changed, file: .database, seed: seed), name)
         }
@@ -49,6 +50,7 @@ extension SimulatedRun {
         await pause(random.duration(upTo: .seconds(20)))
         if random.once(in: 2) { await self.cluster.restartLeader(unless: 0) }
         await self.requireWrite(client, "a lost database stops the others")
+        if random.chance(75) { await self.requireNewMember(client, &random) }
         let (file, deletes) = (self.cluster.directory + "/replacement", random.once(in: 2))
         try Data().write(to: URL(filePath: file))
         try runSQLite("CREATE TABLE item (a)", in: file)
@@ -58,6 +60,61 @@ extension SimulatedRun {
             if try await client.databaseNames().contains(name) { try await client.deleteDatabase(named: name) }
         }
         await self.cluster.count(.lostDatabase)
+    }
+
+    /// The only good copy is on a node that returns after the logs have moved on. It must repair the others.
+    private func surviveLastCopyOnLaggingNode(
+        of name: String, _ client: DqliteClient, _ random: inout SeededRandom
+    ) async throws {
+        let (nodes, seed) = (await self.cluster.wanted.shuffled(using: &random), random.next())
+        await self.cluster.killForNow(nodes[0])
+        await self.outgrowSmallLogs(client)
+        for number in nodes.dropFirst() {
+            await self.cluster.damage(number, Damage(way: .changed, file: .database, seed: seed), name)
+        }
+        _ = try await self.cluster.verify()
+        // The old leader pauses between its snapshots, so the repairs would nearly always come first.
+        await self.cluster.restartLeader(unless: 0)
+        await pause(.seconds(8) + random.duration(upTo: .seconds(2)))
+        await self.cluster.letStart(nodes[0])
+        await self.require("the last good copy does not repair the others") {
+            _ = try await client.database(named: name).value("SELECT count(*) FROM item", as: Int.self)
+        }
+        await self.requireWholeCluster()
+    }
+
+    /// A guest joins although a database is lost, unless both are members already.
+    private func requireNewMember(_ client: DqliteClient, _ random: inout SeededRandom) async {
+        let wanted = await self.cluster.wanted
+        guard let guest = SimulationPlan.guests.shuffled(using: &random).first(where: { !wanted.contains($0) }) else {
+            return
+        }
+        await self.outgrowSmallLogs(client)
+        let snapshots = await self.cluster.situations[.installedSnapshot]
+        await self.cluster.startGuestWithoutCopy(guest)
+        await self.require("a lost database keeps a new member out", within: .seconds(90)) {
+            let member = try await self.cluster.administration.statusWithLeader().member(named: "\(guest)")
+            guard let member, member.role != .spare, member.lag ?? .max < 100 else {
+                throw TortureNode.Failure(description: "it is \(member.map { "a \($0.role)" } ?? "no member")")
+            }
+        }
+        await self.cluster.readLog(of: guest)
+        if await self.cluster.situations[.installedSnapshot] != snapshots {
+            await self.cluster.count(.snapshotWithLostDatabase)
+        }
+    }
+
+    /// Writes more than the smallest logs keep, so that a node that lacks these writes may need a snapshot.
+    private func outgrowSmallLogs(_ client: DqliteClient) async {
+        for _ in 0..<4 {
+            await self.require("a database cannot be written") {
+                try await client.database(named: "churn.db").transact([
+                    "DROP TABLE IF EXISTS item", "CREATE TABLE item AS SELECT randomblob(1500000)",
+                ])
+            }
+        }
+        // The longest time until a checkpoint.
+        await pause(.seconds(35))
     }
 
     private static func filling(_ size: Int) -> DqliteQuery {
@@ -141,5 +198,14 @@ extension SimulatedRun {
             self.cluster.report(.lost, "a node in repair has removed the last copy")
         }
         await self.cluster.count(.lossOfOtherDisks)
+    }
+}
+
+extension SimulatedCluster {
+    /// Lets a guest join a cluster that has lost a database, which the guest will then report as damaged.
+    fileprivate func startGuestWithoutCopy(_ number: Int) {
+        self.trace("node \(number) joins")
+        self.machines[number]!.mayRaiseAlarm = true
+        self.machines[number]!.isWanted = true
     }
 }

@@ -6,13 +6,13 @@ enum Situation: String, CaseIterable, Sendable {
     case damageOnSeveralNodes, damageOnAllNodes, lostDatabase
     case endedSession, endedWriter, indexWithDefinitions
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
-    case smallDisks, lossOfLargeDisk
+    case smallDisks, lossOfLargeDisk, snapshotWithLostDatabase
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
     case droppedFromLog, fullLog, failedCheckpoint, postponedEntry, stalledLeader, timedOutCommit
     case repairedDatabase, replacedData, returnedVote, failedStorage
-    case noticedRemoval, slowStatement
+    case noticedRemoval, slowStatement, keptGoodCopy
 
     /// A part of the message with which a node reports the situation.
     var message: String? {
@@ -24,7 +24,8 @@ enum Situation: String, CaseIterable, Sendable {
             .lossOfOtherDisks, .unknownOutcome:
             nil
         case .endedSession, .endedWriter, .indexWithDefinitions: nil
-        case .smallDisks, .lossOfLargeDisk: nil
+        case .smallDisks, .lossOfLargeDisk, .snapshotWithLostDatabase: nil
+        case .keptGoodCopy: "keeps its good copy"
         case .noticedRemoval: "This node was removed"
         case .slowStatement: "A statement is slow"
         case .tornLog: "Removed an incomplete write"
