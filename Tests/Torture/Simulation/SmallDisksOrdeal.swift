@@ -216,11 +216,11 @@ struct SmallDisksOrdeal: Sendable {
     /// It returns at once if the cluster cannot do without it: a majority must store the entries of the next leader,
     /// and a voter that has fallen behind because its disk is full cannot.
     private func killLeader() async -> Int? {
-        var (leader, voters) = (0, [Int]())
+        var (leader, voters) = (0, [DqliteClusterStatus.Member]())
         await self.simulation.require("the cluster has no leader") {
             let status = try await self.cluster.administration.statusWithLeader()
             leader = Int(status.leader ?? 0)
-            voters = status.members.filter { $0.role == .voter }.map { Int($0.id) }
+            voters = status.members.filter { $0.role == .voter }
         }
         await self.cluster.killForNow(leader)
         let end = self.now + .seconds(20)
@@ -228,13 +228,11 @@ struct SmallDisksOrdeal: Sendable {
             if (try? await self.client.execute("SELECT 1")) != nil { return leader }
             await pause(.seconds(1))
         }
-        let status = try? await self.cluster.administration.status()
         var able = 0
-        for number in voters where number != leader {
-            // Every follower lacks the first entry of the new leader.
-            let isBehind = status?.member(named: "\(number)")?.lag ?? 0 > 1
-            let hasRoom = await self.hasRoom(number, for: self.rows.size)
-            if !isBehind || hasRoom { able += 1 }
+        // Only a leader that serves reports the lags reliably, so these are from before the kill.
+        for voter in voters where voter.id != leader {
+            let hasRoom = await self.hasRoom(Int(voter.id), for: self.rows.size)
+            if voter.lag == 0 || hasRoom { able += 1 }
         }
         guard able <= voters.count / 2 else { return leader }
         self.cluster.trace("node \(leader) returns, because too many voters have no room for the entries")
