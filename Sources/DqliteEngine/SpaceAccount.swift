@@ -123,7 +123,6 @@ struct SpaceAccount: Sendable {
         let isUseless = !self.log.canShrink || self.owed > self.free ?? .max
         return switch urgency {
         case .ordinary: false
-        case .committed: isUseless && self.overdraft > 0
         case .overdue: isUseless
         case .certain: true
         }

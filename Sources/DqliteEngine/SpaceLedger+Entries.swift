@@ -5,15 +5,11 @@ internal import Synchronization
 /// Reserves the space for entries before the log stores them, and so before the node acknowledges them (rule 21).
 extension SpaceLedger {
     /// Decides what happens to an entry for which the disk has no space.
-    ///
-    /// An entry that waits blocks all later ones, including the deletion that would make room for it. Once the log has
-    /// nothing left to free, it therefore stores the entry, and the checkpoints of the database wait instead.
     package enum Urgency: Sendable {
         /// It waits, because its acknowledgment would promise the space.
         case ordinary
-        /// A majority has stored it without this node. It does not wait if the node is overdrawn already.
-        case committed
-        /// It has waited for long, and waits further only while the log can free space.
+        /// It blocks the cluster, or a deletion that would make room. Once the log has nothing left to free, it stores
+        /// the entry, and the checkpoints of the database wait instead.
         case overdue
         /// It is stored, because this node has proposed or acknowledged it.
         case certain

@@ -20,6 +20,8 @@ public struct DataReport: Hashable, Sendable {
     public var sightings: [Sighting] = []
     /// Only responses to the leader contain this.
     package var capacity = Capacity()
+    /// Whether the leader asks a full follower to store its waiting entries anyway (rule 21).
+    package var urges = false
 
     public init() {}
 }

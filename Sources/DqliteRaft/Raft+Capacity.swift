@@ -69,6 +69,15 @@ extension Raft {
         } ?? []
     }
 
+    /// Returns `true` if a full peer should store entries without their space: either a deletion behind them will make
+    /// room, or this leader cannot commit its first entry, and so serves neither reads nor deletions.
+    func urges(_ id: NodeID) -> Bool {
+        guard let peer = self.leadership?.peers.first(where: { $0.id == id && $0.capacity.isFull }) else {
+            return false
+        }
+        return peer.match < self.lastDeletion || (self.uncommittedFirstIndex != nil && self.configuration.isVoter(id))
+    }
+
     /// Adds this node's capacity to its responses to the leader.
     mutating func addCapacity() {
         for position in self.outbox.indices {

@@ -7,6 +7,7 @@ extension Raft {
             return self.reject(request.previousIndex, hint: self.log.lastIndex, round: request.round, to: sender)
         }
         guard self.follow(sender, term: request.term), !self.storageHasFailed else { return }
+        self.isUrged = request.report.urges
         if request.round > self.acknowledgment.round {
             let longest = self.settings.electionTimeout
             self.promise.renew(for: request.promise > .zero ? min(request.promise, longest) : longest)

@@ -151,7 +151,7 @@ extension Raft {
             PeerStatus(
                 id: $0.id, match: $0.match, isRecentlyActive: $0.recentlyActive, needsSnapshot: $0.state == .snapshot,
                 isHealthy: $0.isHealthy, acknowledged: $0.acknowledgedRoundStart,
-                stored: max($0.match, $0.earlierMatch), isFull: $0.capacity.logIsFull && $0.capacity.log == 0)
+                stored: max($0.match, $0.earlierMatch), isFull: $0.capacity.isFull)
         } ?? []
     }
 }

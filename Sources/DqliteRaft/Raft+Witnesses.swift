@@ -99,8 +99,9 @@ extension Raft {
         for position in self.outbox.indices {
             if case .appendEntries = self.outbox[position].message {
                 report.repair = self.mayRepair(self.outbox[position].to) ? .proceed : .wait
+                report.urges = self.urges(self.outbox[position].to)
             } else {
-                report.repair = .unsupported
+                (report.repair, report.urges) = (.unsupported, false)
             }
             self.outbox[position].message.report = report
         }

@@ -92,6 +92,10 @@ public struct Raft: Sendable {
     public internal(set) var mayReplaceData = false
     /// The capacity that this node reports to the leader. Its owner keeps it up to date.
     package var capacity = Capacity()
+    /// The newest committed entry that frees disk space. The owner keeps it up to date.
+    package var lastDeletion = LogIndex.zero
+    /// Whether the last message of a leader had ``DataReport/urges``.
+    package internal(set) var isUrged = false
     /// The number of election timeouts that this node has left to others since it last knew a leader.
     var skippedElections = 0
 

@@ -155,5 +155,7 @@ struct EngineSpaceTests {
         try engine.delete("test").get()
         #expect(engine.engine.space.promised == 0)
         #expect(engine.log.now.entries.dropFirst().map(Entry.freesSpace).prefix(2) == [false, true])
+        let entries = engine.log.now.entries.map { Entry(index: .zero, term: .zero, data: $0) }
+        #expect(entries.map(\.isDeletion).prefix(3) == [false, false, true])
     }
 }

@@ -139,8 +139,8 @@ import Testing
         try self.leader.delete("a").get()
         func checkpoints() -> [Bool] { ["a", "b", "c"].map { self.ledger.allowsCheckpoint(of: DatabaseKey($0)) } }
         self.measure(pages: 40)
-        #expect(self.store(self.entries, .committed) == 1 && self.store(self.entries[1...1], .overdue) == 1)
-        #expect(self.store(self.entries[2...]) == 0 && self.store(self.entries[2...], .committed) == 2)
+        #expect(self.store(self.entries) == 1 && self.store(self.entries[1...1], .overdue) == 1)
+        #expect(self.store(self.entries[2...]) == 0 && self.store(self.entries[2...], .overdue) == 2)
         #expect(checkpoints() == [true, false, false] && !self.ledger.allowsLog(4096))
         self.measure(pages: 40, applied: 4)
         #expect(checkpoints() == [true, true, false])

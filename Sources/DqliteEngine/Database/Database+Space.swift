@@ -110,6 +110,11 @@ extension Database {
 }
 
 extension Entry {
+    /// Whether the entry deletes a database.
+    package var isDeletion: Bool {
+        self.kind == .command && self.data.count >= Int(RP_PAGE_SIZE) && Self.freesSpace(self.data)
+    }
+
     /// Returns `true` if a command frees disk space, because it deletes a database, or has no pages and discards an
     /// unfinished batch. The pages of a command are at its end.
     package static func freesSpace(_ command: [UInt8]) -> Bool {

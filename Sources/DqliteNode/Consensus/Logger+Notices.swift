@@ -23,8 +23,6 @@ extension Logger {
         case .logCannotGrow(let reason):
             self.error("The log cannot grow, so this node stores no new writes", metadata: ["error": "\(reason)"])
         case .logCanGrow: self.notice("The log can grow again, and this node stores new writes")
-        case .filesCannotGrow:
-            self.error("The disk is too small for the databases; free some space, or delete a database")
         case .cannotApply(let reason):
             self.error(
                 "This node cannot apply a committed entry; it keeps trying, and leaves the leadership to other voters",

@@ -14,8 +14,8 @@ extension RaftCore {
         var entryWait: Duration?
         /// The last entry when the next one became overdue, or zero if none is.
         var overdueIndex = LogIndex.zero
-        /// Whether the node has reported an overdue entry since it last had plenty of space.
-        var isReported = false
+        /// How long the cluster has needed this node to store that entry.
+        var urgentWait = Duration.zero
         /// Whether the last truncation of the log was for a full disk.
         var freesLog = false
         /// The time since which the database files have had little space.
@@ -31,11 +31,11 @@ extension RaftCore {
     /// How long a leader tries to free space by removing old entries before it transfers its leadership.
     private static let reclaimingTime = Duration.milliseconds(500)
 
-    /// How long an entry waits for old segments to go before the log gives up its next file, before the entry is
-    /// overdue, and before the node reports that its log cannot grow.
-    private static let entryWaits: (spare: Duration, overdue: Duration, full: Duration) = (
-        .milliseconds(500), .seconds(1), .seconds(2)
-    )
+    /// How long an entry waits for old segments to go before the log gives up its next file, and before the node
+    /// reports that it is full.
+    private static let entryWaits = (spare: Duration.milliseconds(500), full: Duration.seconds(1))
+    /// How long the cluster needs a waiting entry before that is overdue.
+    private static let urgencyLimit = Duration.seconds(1)
 
     /// Whether the database files cannot grow.
     var filesAreFull: Bool { self.shortages.files.map { $0 < self.settings.fullSpace } ?? false }
@@ -65,8 +65,7 @@ extension RaftCore {
     package func urgency(of entry: Entry) -> SpaceLedger.Urgency {
         // The engine has reserved the space for the entries of this leader.
         if entry.term == self.leadingTerm { return .certain }
-        if entry.index <= self.shortages.overdueIndex { return .overdue }
-        return entry.index <= self.raft.commitIndex ? .committed : .ordinary
+        return entry.index <= self.shortages.overdueIndex ? .overdue : .ordinary
     }
 
     /// Records for how many entries of the next step the node has reserved space. The others wait, so the node does not
@@ -83,10 +82,6 @@ extension RaftCore {
         self.shortages.entryWait = waited
         self.truncateBecauseFull()
         if waited >= Self.entryWaits.spare { self.actions.releasesSpare = true }
-        if waited >= Self.entryWaits.overdue {
-            self.shortages.overdueIndex = self.raft.lastIndex
-            if !exchange(&self.shortages.isReported, with: true) { self.actions.notices.append(.filesCannotGrow) }
-        }
         if waited >= Self.entryWaits.full, self.shortages.log.rejected(1) {
             self.actions.notices.append(.logCannotGrow("the disk has no space for the pages of the next entry"))
         }
@@ -125,11 +120,9 @@ extension RaftCore {
 
     /// Frees space, reports an engine that waits, and lets a voter without such problems take over.
     mutating func tickCapacity(now: MonotonicInstant) {
-        if !self.storage.isStalled { (self.shortages.entryWait, self.shortages.overdueIndex) = (nil, .zero) }
-        if let waited = self.shortages.entryWait { self.shortages.entryWait = waited + self.settings.raft.tickInterval }
+        self.watchWaitingEntry()
         let isLow = self.shortages.files.map { $0 < self.settings.lowSpace } ?? false
         self.shortages.lowSince = isLow ? self.shortages.lowSince ?? now : nil
-        if !isLow, self.shortages.entryWait == nil { self.shortages.isReported = false }
         if isLow || self.raft.capacity.logIsFull { self.truncateBecauseFull() }
         #if PlantedDefects
             if self.raft.defects.contains(.leadsWithoutApplying) { return }
@@ -148,6 +141,20 @@ extension RaftCore {
             return
         }
         self.shortages.nextTransfer = now + self.settings.electionTimeout * 4
+    }
+
+    private mutating func watchWaitingEntry() {
+        if !self.storage.isStalled { (self.shortages.entryWait, self.shortages.overdueIndex) = (nil, .zero) }
+        let interval = self.settings.raft.tickInterval
+        self.shortages.entryWait = self.shortages.entryWait.map { $0 + interval }
+        // An entry stays uncommitted if the leader has relied on space that another program has taken since.
+        let isNeeded = self.raft.isUrged || self.storage.nextIndex ?? .zero > self.raft.commitIndex
+        let hasLeader =
+            self.raft.role == .leader
+            || (self.raft.leader != nil && self.raft.leaderSilence < self.settings.electionTimeout)
+        let isUrgent = self.shortages.entryWait != nil && isNeeded && hasLeader
+        self.shortages.urgentWait = isUrgent ? self.shortages.urgentWait + interval : .zero
+        if self.shortages.urgentWait >= Self.urgencyLimit { self.shortages.overdueIndex = self.raft.lastIndex }
     }
 
     private mutating func watchEngine() {

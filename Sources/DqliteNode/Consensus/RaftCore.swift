@@ -140,8 +140,6 @@ package struct RaftCore: Sendable {
         /// The log cannot grow, usually because the disk is full. The text says why.
         case logCannotGrow(String)
         case logCanGrow
-        /// The disk has no space for the pages of an entry from the leader.
-        case filesCannotGrow
         /// The node does not apply its committed entries. The text says why.
         case cannotApply(String)
         case appliesAgain
@@ -408,6 +406,7 @@ package struct RaftCore: Sendable {
     }
 
     private mutating func committed(_ entry: Entry, _ work: inout Work, now: MonotonicInstant) {
+        if entry.isDeletion { self.raft.lastDeletion = entry.index }
         if let proposal = self.proposals.first, proposal.index == entry.index {
             self.proposals.removeFirst()
             if !self.proposals.isEmpty { self.proposals[self.proposals.startIndex].start = now }

@@ -41,6 +41,9 @@ package struct RaftStorage: Sendable {
     /// Whether a write waits for the log to accept it.
     package var isStalled: Bool { !self.waiting.isEmpty }
 
+    /// The index of the first entry that waits for the log, or `nil` if none does.
+    var nextIndex: LogIndex? { self.waiting.lazy.compactMap(\.entries.first).first?.index }
+
     /// The highest index that the node may report as durable. It excludes entries that a waiting write will truncate,
     /// although the log still has them.
     package var durableLimit: LogIndex { self.waiting.compactMap { $0.truncateFrom?.previous }.min() ?? Self.noLimit }

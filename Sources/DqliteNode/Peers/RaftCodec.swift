@@ -279,6 +279,7 @@ extension RoundMark {
     private static let cannotApply: UInt64 = 16
     private static let logIsFull: UInt64 = 32
     private static let reservesGrowth: UInt64 = 64
+    private static let urges: UInt64 = 128
     /// The positions of two sizes in the flags. Each has 24 bits: one more than the size in KiB, or zero if unknown.
     private static let shifts: (log: UInt64, files: UInt64) = (16, 40)
     private static let sizeMask: UInt64 = 0xff_ffff
@@ -312,6 +313,7 @@ extension RoundMark {
             report.isDamaged = self.flags & Self.damaged != 0
             report.isRestored = self.flags & Self.restored != 0
             report.capacity = self.capacity
+            report.urges = self.flags & Self.urges != 0
             if self.flags & Self.readsFlags != 0 {
                 report.repair = self.flags & Self.allowsRepair != 0 ? .proceed : .wait
             }
@@ -332,6 +334,7 @@ extension RoundMark {
             self.flags = (newValue.isDamaged ? Self.damaged : 0) | (newValue.isRestored ? Self.restored : 0)
             if newValue.repair != .unsupported { self.flags |= Self.readsFlags }
             if newValue.repair == .proceed { self.flags |= Self.allowsRepair }
+            if newValue.urges { self.flags |= Self.urges }
             self.capacity = newValue.capacity
             var bytes: [UInt8] = []
             bytes.reserveCapacity(newValue.sightings.count * Self.sightingSize)

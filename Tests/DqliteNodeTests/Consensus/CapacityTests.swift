@@ -136,13 +136,15 @@ import Testing
         #expect(self.rejection(of: 100, demand: SpaceDemand(total: 40 << 30, isLarge: true), by: large) == nil)
     }
 
-    /// Returns a follower that has no space for the last two of entries 2 to 4.
-    private func follower() -> (node: CoreOfVoter, run: (_ ticks: Int) -> [String]) {
+    /// Returns a follower that has no space for the last two of entries 2 to 4, unless they are overdue.
+    private func follower(commit: UInt64, isUrged: Bool = false) -> (node: CoreOfVoter, run: (_ ticks: Int) -> [String])
+    {
         let node = CoreOfVoter()
-        node.reserves = { $0.index < LogIndex(3) && $1 == .ordinary }
-        let request = AppendEntries(
-            term: Term(1), previousIndex: LogIndex(1), previousTerm: Term(1), leaderCommit: LogIndex(1),
+        node.reserves = { $0.index < LogIndex(3) || $1 == .overdue }
+        var request = AppendEntries(
+            term: Term(1), previousIndex: LogIndex(1), previousTerm: Term(1), leaderCommit: LogIndex(commit),
             entries: (2...4).map { Entry(index: LogIndex($0), term: Term(1), data: [0]) })
+        request.report.urges = isUrged
         func run(ticks: Int) -> [String] {
             (0..<ticks).flatMap { _ in
                 node.handle(.message(.appendEntries(request), from: Self.second))
@@ -158,22 +160,41 @@ import Testing
     }
 
     @Test func followerAcknowledgesOnlyWhatItHasReservedAndFreesItsLog() {
-        let (node, run) = self.follower()
+        let (node, run) = self.follower(commit: 4)
         #expect(run(3) == [] && node.retention?.holders == [:] && !node.hasReleasedSpare)
         #expect(node.core.storage.nextStep == nil && node.storedIndex == LogIndex(2))
-        #expect(run(30) == ["filesCannotGrow", "the log cannot grow"] && node.hasReleasedSpare)
+        #expect(run(30) == ["the log cannot grow"] && node.hasReleasedSpare)
         #expect(self.acknowledged(by: node) ?? .zero < LogIndex(3))
         node.reserves = { _, _ in true }
         #expect(run(2) == ["the log can grow"] && self.acknowledged(by: node) == LogIndex(4))
     }
 
-    @Test func entriesAreOverdueAfterOneSecond() {
-        let (node, run) = self.follower()
-        node.reserves = { $0.index < LogIndex(3) || $1 == .overdue }
+    @Test(arguments: [false, true])
+    func followerStoresEntriesThatTheClusterNeeds(isCommitted: Bool) {
+        let (node, run) = self.follower(commit: isCommitted ? 4 : 1, isUrged: isCommitted)
         _ = run(8)
         #expect(node.storedIndex == LogIndex(2))
         _ = run(8)
         #expect(self.acknowledged(by: node) == LogIndex(4))
+    }
+
+    @Test func leaderUrgesFullFollowerOnlyForItsFirstEntryOrForDeletion() {
+        let node = CoreOfVoter()
+        var full = Capacity()
+        (full.log, full.logIsFull) = (0, true)
+        (node.capacities[Self.second], node.storing) = (full, [])
+        func urged() -> Set<NodeID> {
+            _ = node.run(seconds: 1)
+            node.urged = []
+            _ = node.run(ticks: 3)
+            return node.urged
+        }
+        _ = node.run(seconds: 2)
+        #expect(urged() == [Self.second])
+        node.storing = [Self.third]
+        #expect(urged() == [])
+        node.core.raft.lastDeletion = node.core.raft.commitIndex
+        #expect(urged() == [Self.second])
     }
 
     @Test func leaderWithFullLogKeepsNoEntriesForFullFollower() {

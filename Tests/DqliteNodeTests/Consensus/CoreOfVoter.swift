@@ -38,6 +38,8 @@ final class CoreOfVoter {
     var hasSpace = true
     /// Returns `true` if the node can reserve the space for the pages of an entry.
     var reserves: (Entry, SpaceLedger.Urgency) -> Bool = { _, _ in true }
+    /// The voters that the node has asked to store entries without their space.
+    var urged: Set<NodeID> = []
     /// Whether the log was told to give up its next file.
     private(set) var hasReleasedSpare = false
     /// Whether the engine applies committed entries.
@@ -105,6 +107,7 @@ final class CoreOfVoter {
             if case .appendEntries = $0 { false } else { true }
         }
         for envelope in work?.messages ?? [] where self.responding.contains(envelope.to) {
+            if envelope.message.report.urges { self.urged.insert(envelope.to) }
             guard var response = self.response(to: envelope) else { continue }
             response.report.capacity = self.capacities[envelope.to] ?? Capacity()
             self.core.handle(.message(response, from: envelope.to), now: self.now)

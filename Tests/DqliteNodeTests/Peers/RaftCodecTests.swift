@@ -119,9 +119,9 @@ import Testing
         var message = Message.appendEntriesResult(AppendEntriesResult(term: Term(2), lastLogIndex: .zero))
         (message.report.capacity.cannotApply, message.report.capacity.logIsFull) = (true, true)
         (message.report.capacity.log, message.report.capacity.files) = (3000, .max)
-        message.report.capacity.reservesGrowth = true
+        (message.report.capacity.reservesGrowth, message.report.urges) = (true, true)
         let frame = try #require(RaftCodec.frames(of: message, allocator: ByteBufferAllocator()).first)
-        #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_0070)
+        #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_00f0)
         guard case .round(let mark) = try RaftCodec.message(frame) else {
             throw SnapshotError(.malformed, "the report is missing")
         }

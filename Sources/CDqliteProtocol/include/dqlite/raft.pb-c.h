@@ -294,6 +294,7 @@ struct  Dqlite__RoundMark
    * space that its log has allocated, and bits 40 to 63 the space by which its databases can grow. Each is one more
    * than the size in KiB, or zero if it is not known. Bit 6 means that the sender reserves the growth of an entry
    * before it acknowledges the entry. The second size then excludes that growth, and includes what its log can free.
+   * For AppendEntries, bit 7 asks a full receiver to store its waiting entries without that space.
    */
   uint64_t flags;
   /*

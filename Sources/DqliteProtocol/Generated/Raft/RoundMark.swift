@@ -25,7 +25,7 @@ public struct RoundMark: Hashable, Sendable {
     /// are the space that its log has allocated, and bits 40 to 63 the space by which its databases can grow. Each is
     /// one more than the size in KiB, or zero if it is not known. Bit 6 means that the sender reserves the growth of an
     /// entry before it acknowledges the entry. The second size then excludes that growth, and includes what its log can
-    /// free.
+    /// free. For AppendEntries, bit 7 asks a full receiver to store its waiting entries without that space.
     public var flags: UInt64 = 0
     /// The latest known states of the members' data directories. If the receiver's own directory is in an earlier
     /// state, it has lost data, and does not vote until it has caught up. Each state has four little-endian words: the
