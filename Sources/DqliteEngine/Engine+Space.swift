@@ -8,6 +8,9 @@ extension Engine {
 
     /// Begins the checkpoints that let the log remove the entries up to `index`. Does not block.
     package func hastenCheckpoints(through index: LogIndex) {
+        #if PlantedDefects
+            if self.space.ignoresEntries.load(ordering: .relaxed) { return }
+        #endif
         self.clock.perform { [weak self] in
             guard let self, self.state.withLock({ $0.closeReason == nil }) else { return }
             // After a start, the files may be complete although no checkpoint has said so.

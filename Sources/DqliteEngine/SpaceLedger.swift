@@ -91,6 +91,7 @@ package final class SpaceLedger: Sendable {
     /// Copies of two figures, or -1, because a measurement may hold the lock while the disk hangs.
     private let published = (available: Figure(), offered: Figure())
     #if PlantedDefects
+        /// Whether the node reserves nothing for stored entries, and does not free its log for them.
         let ignoresEntries = Atomic(false)
     #endif
 
@@ -115,7 +116,12 @@ package final class SpaceLedger: Sendable {
     package var available: Int? { self.published.available.value }
 
     /// The space that this node offers its leader for new entries, or `nil` if it is not known. Does not block.
-    package var offered: Int? { self.published.offered.value }
+    package var offered: Int? {
+        #if PlantedDefects
+            if self.ignoresEntries.load(ordering: .relaxed) { return self.available }
+        #endif
+        return self.published.offered.value
+    }
 
     /// The space that stays free for checksums and for the file system's own needs.
     package var cushion: Int {

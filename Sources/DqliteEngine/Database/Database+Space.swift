@@ -75,7 +75,8 @@ extension Database {
         let total = part.isFirst ? growth + (part.count > 1 ? spilled : 0) + pinned : 0
         #if PlantedDefects
             if configuration.defects.contains(.reservesOnlyWhenApplied) {
-                return SpaceDemand(total: total, isLarge: spilled > 0)
+                // Only the growth of this batch alone is compared with the reports.
+                return SpaceDemand(total: part.isFirst ? growth : 0, isLarge: spilled > 0)
             }
         #endif
         return SpaceDemand(entry: spill + (part.isLast ? growth : 0), total: total, isLarge: spilled > 0)
