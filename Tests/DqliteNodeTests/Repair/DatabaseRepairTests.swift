@@ -213,8 +213,12 @@ import Testing
                 for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
                 try await cluster.verify()
                 try await cluster.nodes.start(3)
-                // The call can time out, but the leader continues to bring the node up to date.
-                if isSpare { group.addTask { try? await administration.assign(.standby, to: 3) } }
+                // The node stays a spare until it has caught up, so the first calls can fail.
+                group.addTask {
+                    while isSpare, (try? await administration.assign(.voter, to: 3)) == nil {
+                        try await Task.sleep(for: .milliseconds(50))
+                    }
+                }
                 // The fourth refusal comes after more time than an outdated copy would get.
                 func refusals() -> Int { cluster.logged("Cannot send").count { $0.contains("keeps its good copy") } }
                 try await cluster.wait { refusals() >= 4 || !cluster.logged("Installed a snapshot").isEmpty }

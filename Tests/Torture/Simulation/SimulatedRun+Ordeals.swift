@@ -69,13 +69,15 @@ extension SimulatedRun {
         let (nodes, seed) = (await self.cluster.wanted.shuffled(using: &random), random.next())
         await self.cluster.killForNow(nodes[0])
         await self.outgrowSmallLogs(client)
+        // Otherwise, the leader would still have the removed entries in memory.
+        for number in nodes.dropFirst() { await self.cluster.stop(number) }
+        await self.requireWrite(client, "the cluster does not return after a restart")
         for number in nodes.dropFirst() {
             await self.cluster.damage(number, Damage(way: .changed, file: .database, seed: seed), name)
         }
         _ = try await self.cluster.verify()
-        // The old leader pauses between its snapshots, so the repairs would nearly always come first.
-        await self.cluster.restartLeader(unless: 0)
-        await pause(.seconds(8) + random.duration(upTo: .seconds(2)))
+        // The repairs now pause between their attempts, so the snapshot can come first.
+        await pause(.seconds(4) + random.duration(upTo: .seconds(2)))
         await self.cluster.letStart(nodes[0])
         await self.require("the last good copy does not repair the others") {
             _ = try await client.database(named: name).value("SELECT count(*) FROM item", as: Int.self)
