@@ -213,7 +213,7 @@ import Testing
                 for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
                 try await cluster.verify()
                 try await cluster.nodes.start(3)
-                // The node stays a spare until it has caught up, so the first calls can fail.
+                // The call makes the node a standby, and can time out while it waits for it to catch up.
                 group.addTask {
                     while isSpare, (try? await administration.assign(.voter, to: 3)) == nil {
                         try await Task.sleep(for: .milliseconds(50))
