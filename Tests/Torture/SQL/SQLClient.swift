@@ -61,17 +61,18 @@ struct SQLClient {
         var plans = (0..<(hasSession ? self.random.pick([0, 0, 1, 3]) : 0)).map { _ in
             SQLPlan(.single, [generator.sessionChange()])
         }
-        var refusals = self.role == .sleeper ? 30 : self.role == .reader ? self.random.pick([1, 1, 20]) : 1
+        var refusals = self.role == .writer ? 1 : self.random.pick([1, 1, 2, 20])
         for _ in 0..<(self.role == .sleeper ? 200 : self.random.pick([5, 20, 60])) {
             if plans.isEmpty { await self.rest() }
             guard !self.isOver else { return }
+            generator.knownVersion = self.round.knownVersion
             let plan = self.role == .poller ? SQLGenerator.poll : plans.popLast() ?? generator.next()
             let units = await sender.send(plan, self.manner(for: plan, of: sender))
             if hasSession, units.contains(where: \.leavesSessionInDoubt) || sender.isBroken { return }
             if sender.hasLostLeader { refusals -= 1 }
             if refusals == 0 { return }
             // The next read shows whether the response was ahead of its commit.
-            if self.role == .reader, self.random.once(in: 3) {
+            if self.role == .reader, self.random.chance(75) {
                 let poller = SQLSender(round: self.round, source: self.round.clients[0], encoding: .protobuf, client: 0)
                 _ = await poller.send(SQLGenerator.poll, SQLSender.Manner(timeout: .milliseconds(500)))
             }
@@ -79,9 +80,11 @@ struct SQLClient {
     }
 
     private mutating func rest() async {
-        let pace = Duration.milliseconds(min(100 + self.round.run.pace, 300))
         guard self.role == .sleeper else {
-            return await pause(self.random.duration(upTo: self.round.run.pace == 1 ? pace / 2 : pace))
+            // All clients wake at about the same times, so that even few requests meet the commits of others.
+            let beat = Duration.milliseconds(min(50 + self.round.run.pace, 200))
+            let next = beat * (Int(self.now / beat) + 1) + self.random.duration(upTo: .milliseconds(20))
+            return await pause(self.random.once(in: 3) ? .zero : next - self.now)
         }
         let end = self.now + self.random.duration(upTo: .seconds(6))
         while !self.isOver {
@@ -98,7 +101,9 @@ struct SQLClient {
         // Others must soon move on to a new leader.
         var manner = SQLSender.Manner(timeout: self.role == .sleeper ? .seconds(5) : .seconds(1))
         guard self.role != .poller else { return manner }
-        if self.random.once(in: 5) { manner.disturbances = self.random.next() }
+        if self.random.once(in: self.role == .writer && plan.form != .single ? 2 : 5) {
+            manner.disturbances = self.random.next()
+        }
         (manner.sharesCommits, manner.retries) = (self.random.once(in: 3), self.random.once(in: 2))
         guard plan.form == .single, case .query(let statement) = plan.requests[0], statement.kind == .read,
             sender.encoding == .protobuf, self.random.once(in: 4)

@@ -131,12 +131,17 @@ final class SQLSender: Sendable {
                 unit.calls = [SQLCall(begin, .unseen, from: began, to: self.now)]
                 defer { (units, sent) = (units + [unit], self.now) }
                 last = .rollback
+                let usual = DqliteCallOptions(timeout: manner.timeout)
                 for request in requests {
-                    let call = await self.call(
-                        request, of: unit.number, on: transaction, DqliteCallOptions(timeout: manner.timeout), &random)
+                    var call = await self.call(request, of: unit.number, on: transaction, usual, &random)
                     unit.calls.append(call)
+                    // A statement that is not committed must have no effect, so a program may repeat it.
+                    if case .refusal(_, .failed) = call.response {
+                        var calm: SeededRandom?
+                        call = await self.call(request, of: unit.number, on: transaction, usual, &calm)
+                        unit.calls.append(call)
+                    }
                     guard let outcome = call.response.failure, request.kind != .read else { continue }
-                    // A statement that is not committed must have no effect, so the transaction continues.
                     if outcome != .failed || request.kind == .mark { throw Rollback() }
                 }
                 guard commits else { throw Rollback() }

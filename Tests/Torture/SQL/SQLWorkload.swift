@@ -109,6 +109,7 @@ final class SQLRound: Sendable {
     /// The last one uses the dqlite encoding.
     let clients: [DqliteClient]
     private let history = Mutex<[SQLUnit]>([])
+    private let version = Atomic(0)
 
     init(_ workload: SQLWorkload, database: String, clients: [DqliteClient]) {
         (self.workload, self.database, self.clients) = (workload, database, clients)
@@ -118,13 +119,23 @@ final class SQLRound: Sendable {
     var units: [SQLUnit] { self.history.withLock { $0 } }
     var isFull: Bool { self.history.withLock { $0.count >= Self.maximumUnits } }
 
-    func record(_ unit: SQLUnit) { self.history.withLock { $0.append(unit) } }
+    /// The newest result of a poll.
+    var knownVersion: Int { self.version.load(ordering: .relaxed) }
+
+    func record(_ unit: SQLUnit) {
+        self.history.withLock { $0.append(unit) }
+        guard [unit.calls[0].request] == SQLGenerator.poll.requests,
+            case .results(let results) = unit.calls[0].response,
+            case .integer(let version) = results.first?.rows.first?.first
+        else { return }
+        self.version.max(version, ordering: .relaxed)
+    }
 
     func perform(seed: UInt64, until end: Duration) async {
         var random = SeededRandom(seed: seed)
         // A newer write holds back a response, so many writers would hide most faults.
         let roles: [SQLClient.Role] =
-            Array(repeating: .writer, count: random.pick([1, 1, 1, 3])) + [.poller]
+            Array(repeating: .writer, count: random.pick([1, 1, 1, 2, 4])) + [.poller]
             + Array(repeating: .reader, count: 3) + Array(repeating: .sleeper, count: 6)
         await withDiscardingTaskGroup { group in
             for role in roles {

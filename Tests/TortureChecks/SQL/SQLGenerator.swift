@@ -55,6 +55,8 @@ package struct SQLGenerator: Sendable {
     private static let mark = SQLStatement(.mark, "INSERT INTO journal (unit) VALUES (?1)")
     private static let version = "(SELECT version FROM newest)"
 
+    /// The newest result of ``poll``.
+    package var knownVersion = 0
     private var random: SeededRandom
     /// The share of the writes that try to change the database, in percent.
     private let changes: Int
@@ -95,8 +97,9 @@ package struct SQLGenerator: Sendable {
 
     private mutating func transaction(changes: Bool) -> SQLPlan {
         var requests: [SQLRequest] = []
+        let (isDeferred, commits) = (self.random.chance(changes ? 30 : 75), self.random.chance(80))
         // These open no snapshot.
-        for _ in 0..<self.random.below(3) {
+        for _ in 0..<(isDeferred ? self.random.below(3) : 0) {
             requests.append(self.hasSession && self.random.once(in: 4) ? self.temporaryChange() : self.readOfNoTable())
         }
         let isMarked = changes && self.random.once(in: 2)
@@ -114,7 +117,6 @@ package struct SQLGenerator: Sendable {
             default: requests.append(self.request(changes: changes))
             }
         }
-        let (isDeferred, commits) = (self.random.chance(changes ? 30 : 75), self.random.chance(80))
         guard self.hasSession, self.random.once(in: 3) else {
             return SQLPlan(.closure(isDeferred: isDeferred, commits: commits), requests)
         }
@@ -157,8 +159,10 @@ package struct SQLGenerator: Sendable {
 
     private mutating func number(_ count: Int = 6) -> Int { self.random.below(count) }
 
-    /// A condition that is true in every other state.
-    private mutating func condition() -> String { "\(Self.version) % 2 = \(self.number(2))" }
+    /// A condition that is true in every other state, or only in outdated ones.
+    private mutating func condition() -> String {
+        Self.version + (self.random.once(in: 2) ? " % 2 = \(self.number(2))" : " < \(self.knownVersion)")
+    }
 
     package mutating func read() -> SQLRequest {
         self.random.once(in: 12) ? self.readOfNoTable() : self.request(for: self.query())
@@ -190,6 +194,7 @@ package struct SQLGenerator: Sendable {
             let first = self.random.once(in: 20) ? "SELECT zeroblob(40000) FROM (VALUES (1), (2), (3)) UNION ALL " : ""
             choices = [
                 "\(first)SELECT version FROM newest UNION ALL SELECT * FROM pragma_\(pragma)",
+                "SELECT * FROM (SELECT version FROM newest UNION ALL SELECT * FROM pragma_\(pragma)) LIMIT 2",
                 "SELECT * FROM pragma_\(pragma), newest",
                 "SELECT name, version FROM pragma_table_info('parent'), newest ORDER BY cid",
             ]
@@ -223,12 +228,13 @@ package struct SQLGenerator: Sendable {
     /// A write that leaves the data as they are, but whose count, rows, or error depend on the state.
     private mutating func idleWrite() -> SQLStatement {
         let insert = "INSERT INTO parent (id, amount) SELECT"
-        let failures = ["'x', 1", "-1, NULL", "-1, -1", "-1, zeroblob(2000000000)"]
+        let failures = ["-1, NULL", "-1, -1", "-1, zeroblob(2000000000)"]
         let choices = [
             "UPDATE parent SET amount = amount WHERE id <= \(Self.version) % 7",
             "UPDATE removal SET count = count WHERE \(self.condition())",
             "UPDATE removal SET count = count RETURNING \(Self.version) AS version",
             "\(insert) \(self.random.pick(failures)) WHERE \(self.condition())",
+            "\(insert) 'x', 1 WHERE \(self.condition())",
             "\(insert) iif(\(self.condition()), 'x', zeroblob(2000000000 + \(Self.version))), 1",
             "INSERT INTO parent (id, amount) SELECT id, 1 FROM parent WHERE \(self.condition()) ON CONFLICT DO NOTHING",
             "DELETE FROM child WHERE id < 0",
