@@ -46,7 +46,9 @@ static bool responds(int machine, int to) {
 
 static instant arrival(int from, int to) {
     instant delay = from == to ? 0 : world->links[from][to].delay;
-    return world->now + delay / 2 + (instant)random_below((uint64_t)delay / 2 + 20 * MICROSECOND);
+    // A long delay keeps the gaps between messages, such as that between an acknowledgment and the next election.
+    instant jitter = earlier(delay / 2, 50 * MILLISECOND);
+    return world->now + delay - jitter + (instant)random_below((uint64_t)jitter + 20 * MICROSECOND);
 }
 
 static void notify(struct socket *socket, instant due) {

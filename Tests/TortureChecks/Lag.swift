@@ -13,10 +13,11 @@ package struct Lag: Hashable, Sendable, CustomStringConvertible {
     package var lasting: Duration
 
     package init(using random: inout SeededRandom) {
-        self.isInward = random.chance(70)
-        self.lasting = .milliseconds(1500 + random.below(3500))
-        self.delay = random.once(in: 2) ? self.lasting + .milliseconds(random.below(500)) : nil
-        self.suspension = random.chance(70) ? .milliseconds(random.below(600)) : nil
+        self.isInward = random.chance(80)
+        // Clients need a few seconds to leave a silent leader, and to write through its successor.
+        self.lasting = .milliseconds(2500 + random.below(3000))
+        self.delay = random.once(in: 2) ? self.lasting + .milliseconds(random.below(200)) : nil
+        self.suspension = random.chance(85) ? .milliseconds(200 + random.below(500)) : nil
     }
 
     package var description: String {

@@ -66,6 +66,7 @@ struct SQLClient {
             if plans.isEmpty { await self.rest() }
             guard !self.isOver else { return }
             generator.knownVersion = self.round.knownVersion
+            if plans.isEmpty, self.role == .sleeper, self.random.once(in: 2) { plans = [generator.trap()] }
             let plan = self.role == .poller ? SQLGenerator.poll : plans.popLast() ?? generator.next()
             let units = await sender.send(plan, self.manner(for: plan, of: sender))
             if hasSession, units.contains(where: \.leavesSessionInDoubt) || sender.isBroken { return }

@@ -100,6 +100,8 @@ extension SimulatedCluster {
         self.machines[number]!.process?.signal(SIGCONT)
         await pause(.milliseconds(10))
         self.restoreNetwork()
+        // While its late messages are still arriving, another lag would leave no majority.
+        await pause(lag.delay ?? .zero)
     }
 
     func restoreNetwork() {

@@ -53,6 +53,11 @@ package struct SQLGenerator: Sendable {
 
     private static let copy = "INSERT INTO journal (unit) VALUES (NEW.unit);"
     private static let mark = SQLStatement(.mark, "INSERT INTO journal (unit) VALUES (?1)")
+    /// Shows whether a session still has its settings and TEMP objects.
+    private static let settings = SQLStatement(
+        .read,
+        "SELECT *, (SELECT count(*) FROM sqlite_temp_schema) AS objects "
+            + "FROM pragma_foreign_keys, pragma_recursive_triggers, pragma_query_only, newest")
     private static let version = "(SELECT version FROM newest)"
 
     /// The newest result of ``poll``.
@@ -83,8 +88,22 @@ package struct SQLGenerator: Sendable {
             return SQLPlan(.single, [.prepare(statement)])
         case 8 where changes && self.random.once(in: 8):
             return SQLPlan(.single, [.execute(SQLStatement(.write, "VACUUM"))])
+        case 9 where self.hasSession, 10 where self.hasSession, 11 where self.hasSession:
+            return SQLPlan(.single, [.query(Self.settings)])
         default: return SQLPlan(.single, [self.request(changes: changes)])
         }
+    }
+
+    /// A statement that fails in outdated states, with one of several codes, and otherwise changes nothing.
+    package mutating func trap() -> SQLPlan {
+        let isOld = "\(Self.version) < \(self.knownVersion)"
+        let reads = ["SELECT 1 LIMIT iif(\(isOld), 'x', 1)", "SELECT length(zeroblob(2000000000 * (\(isOld))))"]
+        let writes = ["'x', 1", "-1, NULL", "-1, zeroblob(2000000000 + \(Self.version))"].map {
+            "INSERT INTO parent (id, amount) SELECT \($0) WHERE \(isOld)"
+        }
+        let statements = reads.map { SQLStatement(.read, $0) } + writes.map { SQLStatement(.write, $0) }
+        let statement = self.random.pick(statements)
+        return SQLPlan(.single, [self.request(for: statement)])
     }
 
     // MARK: Units
