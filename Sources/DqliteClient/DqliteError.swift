@@ -80,7 +80,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         /// The write was committed. The failure happened afterwards.
         case committed
         /// The write may or may not be committed, for example because the connection was lost before the response
-        /// arrived.
+        /// arrived, or because the failed call has left changes in a transaction that is still open.
         case unknown
     }
 

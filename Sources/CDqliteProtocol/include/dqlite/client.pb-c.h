@@ -116,7 +116,8 @@ typedef enum _Dqlite__WriteOutcome {
    */
   DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_COMMITTED = 2,
   /*
-   * The write may or may not be committed, because the node lost leadership while the write was in flight.
+   * The write may or may not be committed. The node lost leadership or the request timed out while the write was in
+   * flight, or the request has left changes in the open transaction, in TEMP objects, or in settings.
    */
   DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNKNOWN = 3
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__WRITE_OUTCOME)

@@ -18,7 +18,8 @@ public struct WriteOutcome: RawRepresentable, Hashable, Sendable {
     /// The write was committed. Only a later step failed.
     @inlinable public static var committed: Self { Self(rawValue: 2) }
 
-    /// The write may or may not be committed, because the node lost leadership while the write was in flight.
+    /// The write may or may not be committed. The node lost leadership or the request timed out while the write was in
+    /// flight, or the request has left changes in the open transaction, in TEMP objects, or in settings.
     @inlinable public static var unknown: Self { Self(rawValue: 3) }
 }
 
