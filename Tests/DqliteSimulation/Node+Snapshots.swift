@@ -60,9 +60,7 @@ extension Node: SnapshotMember {
 
     var greeter: Greeter { self.connections.greeter }
 
-    func beginSnapshot(
-        for node: NodeID, keepEntries: (LogIndex) -> Void
-    ) throws -> (start: LogIndex, source: any SnapshotSource) {
+    func beginSnapshot(keepEntries: (LogIndex) -> Void) throws -> (start: LogIndex, source: any SnapshotSource) {
         guard !self.hasDamagedModel, let snapshot = self.database.beginSnapshot() else {
             throw SnapshotError(.engine, "the database is closed or damaged")
         }

@@ -14,22 +14,12 @@ extension Member {
         _ key: DatabaseKey, from node: NodeID, into folder: DataDirectory, startingAtOrAfter oldest: LogIndex,
         space: SpaceLedger
     ) async throws -> SnapshotInstallation {
-        let reservation = Mutex<SpaceLedger.Reservation?>(nil)
-        defer { reservation.withLock { $0 = nil } }
         let accept = { @Sendable (offer: SnapshotOffer, decision: EventLoopPromise<Void>) in
             guard offer.metadata.index >= oldest else {
                 let text = "it ends at entry \(offer.metadata.index), and the log begins after entry \(oldest)"
                 return decision.fail(SnapshotError(.rejected, text))
             }
-            do throws(SpaceLedger.Shortage) {
-                let reserved = try space.reserve(Int(clamping: min(offer.size, 1 << 48)))
-                reservation.withLock { $0 = reserved }
-                decision.succeed(())
-            } catch {
-                self.driver.append(.diskIsFull)
-                let text = "the copy needs \(error.needed) bytes of disk space, but \(error.available) are available"
-                decision.fail(SnapshotError(.disk, text))
-            }
+            decision.succeed(())
         }
         var settings = SnapshotSettings()
         settings.maximumDatabases = 1
@@ -40,8 +30,9 @@ extension Member {
             let received = channel.eventLoop.flatSubmit { self.greeter.greet(channel, expecting: node.rawValue) }
                 .flatMap { [settings] channel in
                     let promise = channel.eventLoop.makePromise(of: SnapshotInstallation.self)
-                    let receiver = SnapshotReceiver(directory: folder, settings: settings, accept: accept) { result in
-                        promise.completeWith(result.mapError { $0 })
+                    let receiver = SnapshotReceiver(directory: folder, settings: settings, space: space, accept: accept)
+                    {
+                        promise.completeWith($0.mapError { $0 })
                     }
                     do { try channel.pipeline.syncOperations.addHandler(receiver) } catch { promise.fail(error) }
                     channel.writeAndFlush(request, promise: nil)

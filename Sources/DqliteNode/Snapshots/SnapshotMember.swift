@@ -13,9 +13,7 @@ package protocol SnapshotMember: AnyObject, Sendable {
     /// Begins to read the databases, whose files have all entries up to `start`.
     ///
     /// - Parameter keepEntries: Receives `start` before the log can remove a later entry.
-    func beginSnapshot(
-        for node: NodeID, keepEntries: (LogIndex) -> Void
-    ) throws -> (start: LogIndex, source: any SnapshotSource)
+    func beginSnapshot(keepEntries: (LogIndex) -> Void) throws -> (start: LogIndex, source: any SnapshotSource)
     /// Throws unless this node can give up its copy of a database that the sender of a snapshot has lost (rule 45).
     /// May block on disk I/O.
     ///
@@ -48,9 +46,7 @@ extension ThreadOwner: SnapshotThreads {}
 extension Member: SnapshotMember {
     func snapshotReceiver(from node: NodeID) -> any ChannelHandler { self.snapshots.receiver(from: node, self) }
 
-    func beginSnapshot(
-        for node: NodeID, keepEntries: (LogIndex) -> Void
-    ) throws -> (start: LogIndex, source: any SnapshotSource) {
+    func beginSnapshot(keepEntries: (LogIndex) -> Void) throws -> (start: LogIndex, source: any SnapshotSource) {
         guard let engine = self.engines.engine else { throw SnapshotError(.cancelled, "the engine is closed") }
         // The receiver would agree with this node, and the two could outvote the right copy (rule 45).
         if self.state.current.isDisputed || self.driver.awaitsComparison.load(ordering: .relaxed) {

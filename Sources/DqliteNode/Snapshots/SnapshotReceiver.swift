@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteFraming
 import DqliteProtocol
 import DqliteRaft
@@ -274,7 +275,7 @@ extension SnapshotReceiver where Storage == IncomingSnapshot {
     /// Creates a receiver that stores the snapshot in a data directory.
     convenience init(
         directory: DataDirectory, settings: SnapshotSettings = .init(), threads: DiskThreads = .shared,
-        step: @escaping InstallationStepHook = { _ in },
+        space: SpaceLedger? = nil, step: @escaping InstallationStepHook = { _ in },
         accept: @escaping @Sendable (SnapshotOffer, EventLoopPromise<Void>) -> Void,
         completed: @escaping @Sendable (Result<SnapshotInstallation, SnapshotError>) -> Void
     ) {
@@ -282,7 +283,9 @@ extension SnapshotReceiver where Storage == IncomingSnapshot {
         self.init(
             settings: settings, threads: threads,
             open: { offer throws(SnapshotError) in
-                try IncomingSnapshot(in: directory, metadata: offer.metadata, maximumDatabases: limit, step: step)
+                try IncomingSnapshot(
+                    in: directory, metadata: offer.metadata, maximumDatabases: limit, size: offer.size, space: space,
+                    step: step)
             }, accept: accept, completed: completed)
     }
 }

@@ -77,7 +77,7 @@ package final class Snapshots: Sendable {
         let term = member.driver.view.term
         do {
             // From here on, the log keeps the entries that the receiver will need.
-            let (start, source) = try member.beginSnapshot(for: node) {
+            let (start, source) = try member.beginSnapshot {
                 member.driver.append(.stream(stream, start: $0))
             }
             member.driver.logger.notice(
