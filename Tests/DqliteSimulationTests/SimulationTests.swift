@@ -74,7 +74,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func clustersRepairDamagedFilesAndRestoredDisks(usesEngine: Bool) async {
-        let seeds = Self.variable("SEED").map { [$0] } ?? Array(1...(Self.variable("TRIALS") ?? 7))
+        let seeds = Self.variable("SEED").map { [$0] } ?? Array(1...(Self.variable("TRIALS") ?? 10))
         let results = await onOwnThread {
             seeds.map { seed in
                 var plan = Plan()
