@@ -54,6 +54,45 @@ import Testing
 
     @Test func notCommittedMeansNoEffect() throws { #expect(try self.wrongOutcomes() == []) }
 
+    /// In a transaction, SQLite undoes a statement only if it has expected an error.
+    @Test(arguments: ["main", "temp"]) func unexpectedErrorKeepsNoRowsUnnoticed(_ schema: String) throws {
+        let tables = [
+            "(a)", "(a NOT NULL)", "(a INTEGER PRIMARY KEY)", "(a INTEGER) STRICT", "(a INTEGER NOT NULL) STRICT",
+            "(a INTEGER PRIMARY KEY) STRICT, WITHOUT ROWID",
+        ]
+        let sources = [
+            "VALUES (1), ('x')", "VALUES (1), (1)", "SELECT abs(column1) FROM (VALUES (1), (-9223372036854775808))",
+            "SELECT value FROM (VALUES ('[1]'), ('[')), json_each(column1)",
+            "SELECT sum(column2) FROM (VALUES (1, 1), (2, 1), (2, 9223372036854775807)) GROUP BY column1",
+        ]
+        let engine = try HeldEngine(after: Self.schema)
+        let session = try engine.session()
+        var kept = 0
+        for table in tables {
+            for conflict in ["ABORT", "IGNORE", "REPLACE", "FAIL"] {
+                for sql in sources.map({ "INSERT OR \(conflict) INTO \(schema).new \($0)" }) {
+                    try engine.run("BEGIN; CREATE TABLE \(schema).new \(table)", in: session)
+                    if let error = try engine.error(of: sql, in: session) {
+                        let isEmpty = try engine.rows(of: "SELECT a FROM new", in: session).isEmpty
+                        #expect(isEmpty == (error.outcome == .notCommitted), "\(table): \(sql)")
+                        if !isEmpty { kept += 1 }
+                    }
+                    try engine.run("ROLLBACK", in: session)
+                }
+            }
+        }
+        #expect(kept > 0)
+    }
+
+    @Test func statementThatNoLongerCompilesIsNotCommitted() throws {
+        let engine = try HeldEngine(after: Self.schema)
+        let session = try engine.session()
+        try engine.run("BEGIN", in: session)
+        try engine.run("INSERT INTO other VALUES (1)", in: session)
+        try engine.run("DROP TABLE other", in: session)
+        #expect(try engine.error(of: "INSERT INTO other VALUES (1)", in: session)?.outcome == .notCommitted)
+    }
+
     @Test(arguments: [
         ("BEGIN; INSERT INTO t VALUES (1); COMMIT; SELECT * FROM nosuch", "no such table: nosuch", 2),
         ("BEGIN; INSERT INTO t VALUES (1); ROLLBACK; SELECT * FROM nosuch", "no such table: nosuch", 1),

@@ -53,6 +53,18 @@ enum Bytecode {
         }.map { !$0 }
     }
 
+    /// Returns `true` if the program has a constraint or calls a function, and `nil` if it cannot be read. Otherwise,
+    /// SQLite expects no error, and keeps no journal with which it could undo the statement alone.
+    static func expectsErrors(_ statement: Statement, on connection: Connection) -> Bool? {
+        // The operands are the result code and the resolution, and SQLite's `OE_Abort` is 2.
+        self.allInstructions(of: statement, on: connection) { opcode, handle in
+            guard opcode == "Halt" || opcode == "HaltIfNull" else {
+                return opcode != "Function" && opcode != "PureFunc"
+            }
+            return sqlite3_column_int(handle, 2) == SQLITE_OK || sqlite3_column_int(handle, 3) != 2
+        }.map { !$0 }
+    }
+
     /// Returns whether all instructions satisfy a condition, or `nil` if the program cannot be read.
     ///
     /// - Parameter satisfy: Receives the opcode, and a statement whose row describes the instruction.

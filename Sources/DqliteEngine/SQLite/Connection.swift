@@ -219,12 +219,22 @@ final class Connection {
         if statement.traits.contains(.changesRows) { self.resetChanges(explaining: statement.sql) }
     }
 
-    /// Returns `true` if a statement that has just failed may have left changes, as OR FAIL and RAISE(FAIL) do.
+    /// Returns `true` if a statement that has just failed may have left changes. OR FAIL and RAISE(FAIL) keep theirs.
+    /// In a transaction, so does an error that SQLite has not expected, such as a value of the wrong type.
     ///
-    /// - Parameter total: The value of `counts.total` before the statement. The changes of triggers raise it even if
-    ///   SQLite undoes them.
-    func hasKeptRows(of statement: Statement, since total: Int64) -> Bool {
-        self.counts.total != total && (self.hasChanges || Bytecode.mayFailWithoutUndoing(statement, on: self) ?? true)
+    /// - Parameters:
+    ///   - code: The extended code of its error.
+    ///   - total: The value of `counts.total` before the statement. The changes of triggers raise it even if SQLite
+    ///     undoes them.
+    func mayHaveKeptRows(of statement: Statement, after code: Int32, since total: Int64) -> Bool {
+        if self.counts.total != total, self.hasChanges || Bytecode.mayFailWithoutUndoing(statement, on: self) ?? true {
+            return true
+        }
+        // SQLITE_CONSTRAINT_DATATYPE is the only constraint that has no resolution.
+        let isResolved = code & 0xff == SQLITE_CONSTRAINT && code != SQLITE_CONSTRAINT | 12 << 8
+        guard code != SQLITE_OK, !isResolved, self.isWriting || self.isWritingTemporary else { return false }
+        // A statement that no longer compiles has not run.
+        return Bytecode.expectsErrors(statement, on: self).map { !$0 } ?? (sqlite3_errcode(self.handle) != SQLITE_ERROR)
     }
 
     /// SQLite sets the result of `changes()` to 0 when it explains a statement that changes rows.

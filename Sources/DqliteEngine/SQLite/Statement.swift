@@ -326,9 +326,14 @@ final class Statement {
     func step() -> Int32 { sqlite3_step(self.handle) }
 
     /// Resets the statement for the next run, and clears its parameters, because their memory may be freed.
-    func reset() {
-        sqlite3_reset(self.handle)
+    ///
+    /// - Returns: The extended code with which the last step has failed, or SQLITE_OK.
+    @discardableResult
+    func reset() -> Int32 {
+        let hasFailed = sqlite3_reset(self.handle) != SQLITE_OK
+        let code = hasFailed ? sqlite3_extended_errcode(sqlite3_db_handle(self.handle)) : SQLITE_OK
         if self.parameterCount > 0 { sqlite3_clear_bindings(self.handle) }
+        return code
     }
 
     /// Binds parameters from the cursor, without copying text and BLOBs. Parameters without a value stay NULL.

@@ -202,13 +202,15 @@ final class StatementRunner: @unchecked Sendable {
             sqlite3_interrupt(connection.handle)
             while statement.step() == SQLITE_ROW {}
         }
-        statement.reset()
+        let code = statement.reset()
         if statement.traits.contains(.changesRows) { connection.rowsHaveChanged() }
-        if !isActive, let total = execution.run.earlierTotal, connection.hasKeptRows(of: statement, since: total) {
+        if !isActive, let total = execution.run.earlierTotal,
+            connection.mayHaveKeptRows(of: statement, after: code, since: total)
+        {
             self.noteChanges(of: statement)
         }
         if execution.run.hasSavepoint, !connection.isInAutocommit {
-            // If the statement itself has failed, SQLite has undone its changes, except those that OR FAIL keeps.
+            // If the statement itself has failed, SQLite has decided which of its changes remain.
             // If the following command fails, the savepoint and its changes are already gone.
             try? connection.execute("\(isActive ? "ROLLBACK TO \(Self.savepoint); " : "")RELEASE \(Self.savepoint)")
         }
