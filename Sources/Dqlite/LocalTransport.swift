@@ -179,13 +179,13 @@ final class LocalTransport: LinkTransport {
         guard self.state.withLock({ $0.calls[job.id]?.reply })?.markSent() == true,
             let kind = job.envelope.header.anyKind
         else { return EngineError.interrupted("canceled").response }
+        @Sendable func respond(_ response: Response.AnyBody) {
+            let next = self.end(job, in: slot) { self.deliver(response, to: $0) }
+            if let slot { self.run(next, in: slot) }
+        }
         do throws(EngineError) {
             if kind.message.needsDatabase, let slot, let statement = job.envelope.header.kind {
                 return try self.startStatement(job, statement, in: slot)
-            }
-            let respond: @Sendable (Response.AnyBody) -> Void = { response in
-                let next = self.end(job, in: slot) { self.deliver(response, to: $0) }
-                if let slot { self.run(next, in: slot) }
             }
             switch try job.envelope.decodedBody() {
             case .open(let open):
@@ -200,10 +200,11 @@ final class LocalTransport: LinkTransport {
                 session.close { respond(.empty(EmptyResponse())) }
             case let request: self.caller.respond(to: request, completion: respond)
             }
-            return nil
         } catch {
-            return error.response
+            guard error.missingDatabase != nil else { return error.response }
+            self.caller.respond(with: error, to: job.envelope.header, completion: respond)
         }
+        return nil
     }
 
     private func startStatement(_ job: Job, _ kind: RequestKind, in slot: Slot) throws(EngineError) -> Response.AnyBody?

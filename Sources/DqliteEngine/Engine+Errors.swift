@@ -5,10 +5,12 @@ extension Engine {
         EngineError(code: FailureCode.databaseNotFound, message: "database does not exist: \(name)")
     }
 
-    static func doesNotExist(_ name: String) -> EngineError {
-        EngineError(
+    static func doesNotExist(_ name: String, file: String) -> EngineError {
+        var error = EngineError(
             code: FailureCode.cannotOpen,
             message: "the database \"\(name)\" does not exist; open it with mode=rwc to create it")
+        error.missingDatabase = file
+        return error
     }
 
     static func tooManyDatabases(_ count: Int) -> EngineError {

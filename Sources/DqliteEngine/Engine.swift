@@ -372,7 +372,7 @@ public final class Engine: Sendable {
             try database.checkDamage()
             if name.mode != .readWriteCreate, !database.exists {
                 Self.forgetUnused(key, &state)
-                throw Self.doesNotExist(text)
+                throw Self.doesNotExist(text, file: name.file)
             }
             state.databases[key]!.sessions += 1
             state.lastSession += 1

@@ -12,6 +12,8 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     package var awaitedWriteLock = false
     /// The position of the statement of a batch that has failed, from 1 on, or zero.
     package var failedStatement = 0
+    /// The database that could not be opened because this node does not have it. Its data may be old (rule 6).
+    package var missingDatabase: String?
 
     public init(code: UInt64, message: String, outcome: WriteOutcome = .notCommitted) {
         self.code = code

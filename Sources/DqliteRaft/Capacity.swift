@@ -12,7 +12,7 @@ package struct Capacity: Hashable, Sendable {
     /// entries, and includes the space that the log can free.
     package var reservesGrowth = false
 
-    /// Whether the node stores no more entries.
+    /// Whether the log has no space for another entry.
     var isFull: Bool { self.logIsFull && self.log == 0 }
 
     /// The largest size that a message can carry. A node that reports it may have more.

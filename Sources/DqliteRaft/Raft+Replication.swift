@@ -171,6 +171,6 @@ public struct PeerStatus: Hashable, Sendable {
     package var acknowledged: MonotonicInstant?
     /// The index of the last entry that the peer is known to have stored, even under an earlier leader.
     package var stored: LogIndex
-    /// Whether the peer stores no more entries, because its disk is full.
+    /// Whether the peer's log has no space for another entry.
     package var isFull = false
 }

@@ -106,6 +106,8 @@ extension DqliteConnection {
 
     /// Returns the files of a database. Once you have saved them, SQLite can open the database.
     ///
+    /// They have all changes that were committed before the call. Any node can respond while it reaches the leader.
+    ///
     /// The files are kept in memory. For a large database, use `DqliteDatabase.backup(to:)` or `dqlite backup`.
     ///
     /// With the protobuf encoding, the files must have less than 2 GiB in total. With the dqlite encoding, the response

@@ -68,7 +68,9 @@ enum OverlayLoss: Equatable, Sendable {
             case (_, .dqlite): FailureCode.notLeader
             case (_, .protobuf): FailureCode.abort
             }
-        return EngineError(code: code, message: "\(self.text): \(Self.lostState)")
+        // The advice for the failed write does not apply to this session.
+        let cause = if case .noSpace = self { "a write has failed for lack of space" } else { self.text }
+        return EngineError(code: code, message: "\(cause): \(Self.lostState)")
     }
 }
 

@@ -121,9 +121,11 @@ extension NodeState {
 
     private func upload(_ piece: Upload) -> LocalResponse {
         guard self.isLeader else { return .now(EngineError.notLeader.response) }
-        return .later { respond in
+        @Sendable func begin(_ respond: @escaping @Sendable (Response.AnyBody) -> Void) {
             self.administration.upload(piece) { respond($0.map { .empty(EmptyResponse()) }.response) }
         }
+        // The first piece is rejected if the database exists.
+        return piece.offset == 0 && !piece.cancels ? self.whenCurrent { begin($0) } : .later(begin)
     }
 
     private func reportStatus() -> LocalResponse {
@@ -133,16 +135,27 @@ extension NodeState {
     }
 
     private func listDatabases() -> LocalResponse {
+        self.whenCurrent { respond in
+            // An event loop must not wait for an engine that is opening a file.
+            NIOThreadPool.singleton.submit { _ in
+                let names = Result { () throws(EngineError) in try self.storage.databaseNames() }
+                respond(names.map { .listDatabases(ListDatabasesResponse(names: $0)) }.response)
+            }
+        }
+    }
+
+    /// Runs a closure once this node's data is recent enough, because its response shows which databases exist.
+    func whenCurrent(
+        for context: RequestContext = RequestContext(),
+        _ body: @escaping @Sendable (@escaping @Sendable (Response.AnyBody) -> Void) throws(EngineError) -> Void
+    ) -> LocalResponse {
         .later { respond in
-            self.cluster.confirmFreshness(within: .zero) { result in
-                // This may be a thread of Raft, which must not wait for an engine that is opening a file.
-                NIOThreadPool.singleton.submit { _ in
-                    do throws(EngineError) {
-                        try result.get()
-                        respond(.listDatabases(ListDatabasesResponse(names: try self.storage.databaseNames())))
-                    } catch {
-                        respond(error.response)
-                    }
+            self.confirmFreshness(for: context) { result in
+                do throws(EngineError) {
+                    try result.get()
+                    try body(respond)
+                } catch {
+                    respond(error.response)
                 }
             }
         }

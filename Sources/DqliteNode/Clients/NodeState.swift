@@ -3,6 +3,7 @@ import DqliteProtocol
 import DqliteRaft
 import Logging
 import NIOCore
+import NIOPosix
 import Synchronization
 
 /// The state that all connections of a node share.
@@ -76,12 +77,32 @@ final class NodeState: Sendable {
         set { self.weightOfNode.store(newValue, ordering: .relaxed) }
     }
 
-    /// Copies a database for a dump. `completion` is called immediately or on an engine thread. It must keep the permit
-    /// until the client has received the copy.
+    /// Checks that this node's data is recent enough for a request that runs no statement (rule 6). `completion` is
+    /// called immediately, or on a thread that may wait for the engine, which those of Raft must not.
+    func confirmFreshness(
+        for context: RequestContext, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
+    ) {
+        let (bound, minimum) = (context.staleness ?? .zero, context.minimumIndex)
+        if self.cluster.isFresh(within: bound, including: minimum) { return completion(.success(())) }
+        self.cluster.confirmFreshness(within: bound, including: minimum) { result in
+            NIOThreadPool.singleton.submit { _ in completion(result) }
+        }
+    }
+
+    /// Copies a database for a dump. `completion` is called on any thread. It must keep the permit until the client has
+    /// received the copy.
+    ///
+    /// - Parameter context: Says how recent the copy must be. Without it, the copy has what this node has applied.
     func dump(
-        database: String,
+        database: String, for context: RequestContext?,
         completion: @escaping @Sendable (Result<any DumpSource, EngineError>, DumpPermits.Permit?) -> Void
     ) {
+        if let context {
+            return self.confirmFreshness(for: context) { result in
+                if case .failure(let error) = result { return completion(.failure(error), nil) }
+                self.dump(database: database, for: nil, completion: completion)
+            }
+        }
         guard let permit = self.dumps.take() else {
             return completion(
                 .failure(.busy("\(self.limits.dumps) dumps are in progress, which is the limit; try again later")), nil)
@@ -91,9 +112,10 @@ final class NodeState: Sendable {
 
     /// Returns the files of a database in one message.
     func dumpIntoMemory(
-        database: String, completion: @escaping @Sendable (Result<FilesResponse, EngineError>) -> Void
+        database: String, for context: RequestContext?,
+        completion: @escaping @Sendable (Result<FilesResponse, EngineError>) -> Void
     ) {
-        self.dump(database: database) { result, permit in
+        self.dump(database: database, for: context) { result, permit in
             switch result {
             case .failure(let error): completion(.failure(error))
             case .success(let copy) where copy.size >= Int(Int32.max):

@@ -21,7 +21,7 @@ extension DqliteNode {
         do {
             try await node.cluster.waitUntilCurrent(atMost: Self.leaderTimeout, retries: true)
             let (copy, permit) = try await withCheckedThrowingContinuation { continuation in
-                node.dump(database: database) { copy, permit in
+                node.dump(database: database, for: nil) { copy, permit in
                     continuation.resume(with: copy.map { ($0, permit) })
                 }
             }

@@ -116,7 +116,7 @@ extension DqliteNode {
             throw DqliteNodeError(.stopped, "the node is not running")
         }
         let result = await withCheckedContinuation { continuation in
-            node.dumpIntoMemory(database: database) { continuation.resume(returning: $0) }
+            node.dumpIntoMemory(database: database, for: nil) { continuation.resume(returning: $0) }
         }
         switch result {
         case .success(let files): return ByteBuffer(bytes: files.files.first?.content ?? [])

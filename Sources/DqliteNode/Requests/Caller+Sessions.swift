@@ -27,7 +27,8 @@ extension Caller {
     }
 
     func deleteDatabase(_ name: String) -> LocalResponse {
-        .later { respond in
+        guard self.node.isLeader else { return .now(EngineError.notLeader.response) }
+        return self.node.whenCurrent { respond in
             self.node.storage.delete(database: name) { result in
                 self.node.sessionLog.deleted(name, by: self.identity, result)
                 respond(result.map { .empty(EmptyResponse()) }.response)

@@ -35,6 +35,25 @@ package struct Caller: Sendable {
         return ClientSession(storage, database: database, caller: self, isStateless: isStateless)
     }
 
+    /// Returns the response to a request that has failed before it has reached a session.
+    func response(for error: EngineError, _ context: RequestContext = RequestContext()) -> LocalResponse {
+        guard let name = error.missingDatabase else { return .now(error.response) }
+        return self.node.whenCurrent(for: context) { respond throws(EngineError) in
+            guard try self.node.storage.databaseNames().contains(where: { $0.hasSameBytes(as: name) }) else {
+                throw error
+            }
+            // With this code, clients repeat the request.
+            throw .rejected(FailureCode.notLeader, "not leader: the database has only now arrived; try again")
+        }
+    }
+
+    /// Passes on an error with which a session could not be opened. May call `completion` before returning.
+    package func respond(
+        with error: EngineError, to header: RequestHeader, completion: @escaping @Sendable (Response.AnyBody) -> Void
+    ) {
+        self.deliver(self.response(for: error, RequestContext(header, timeout: nil)), to: completion)
+    }
+
     /// Returns the response to the OpenRequest in the protobuf encoding.
     func opened() -> DatabaseResponse {
         var response = DatabaseResponse(
@@ -66,11 +85,17 @@ package struct Caller: Sendable {
 
     /// Responds to a request that needs no session with a single message. May call `completion` before returning.
     package func respond(to request: Request.AnyBody, completion: @escaping @Sendable (Response.AnyBody) -> Void) {
-        switch self.response(to: request) {
+        self.deliver(self.response(to: request), to: completion)
+    }
+
+    private func deliver(_ response: LocalResponse, to completion: @escaping @Sendable (Response.AnyBody) -> Void) {
+        switch response {
         case .now(let response): completion(response)
         case .later(let begin): begin(completion)
         case .dump(let name):
-            self.node.dumpIntoMemory(database: name) { completion($0.map(Response.AnyBody.files).response) }
+            self.node.dumpIntoMemory(database: name, for: RequestContext()) {
+                completion($0.map(Response.AnyBody.files).response)
+            }
         }
     }
 

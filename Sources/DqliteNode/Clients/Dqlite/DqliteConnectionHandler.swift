@@ -214,7 +214,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
             ) { connection.value.send($0) }
             self.respond(.database(DatabaseResponse()), context: context)
         } catch {
-            self.fail(error, context: context)
+            self.send(self.caller(context).response(for: error), revision: 0, context: context)
         }
     }
 
@@ -243,15 +243,19 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
 
     /// - Parameter revision: The revision of the response that the client requested.
     private func respondLocally(to request: Request.AnyBody, revision: UInt8, context: ChannelHandlerContext) {
+        self.send(self.caller(context).response(to: request), revision: revision, context: context)
+    }
+
+    private func send(_ response: LocalResponse, revision: UInt8, context: ChannelHandlerContext) {
         let connection = NIOLoopBound(self, eventLoop: context.eventLoop)
-        switch self.caller(context).response(to: request) {
+        switch response {
         case .now(let response): self.respond(response, revision: revision, context: context)
         case .later(let begin):
             begin { response in
                 connection.eventLoop.execute { connection.value.respondLater(response, revision: revision) }
             }
         case .dump(let name):
-            self.node.dump(database: name) { result, permit in
+            self.node.dump(database: name, for: RequestContext()) { result, permit in
                 connection.eventLoop.execute { connection.value.send(result, permit) }
             }
         }

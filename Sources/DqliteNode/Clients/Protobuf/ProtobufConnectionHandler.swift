@@ -230,7 +230,10 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             self.finished(job, in: slot, isFailure: false)
         } catch {
             let isSpent = self.sessions?.isSpent(after: slot) == true
-            self.finish(slot, with: error.response)
+            guard let response = self.caller?.response(for: error, job.context(at: context.eventLoop.now)) else {
+                return
+            }
+            self.send(response, to: job) { handler, response in handler.finish(slot, with: response) }
             if isSpent { self.close() }
         }
     }
@@ -269,8 +272,16 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
                 response = caller.response(to: request)
             }
         } catch {
-            response = .now(error.response)
+            response = caller.response(for: error, job.context(at: context.eventLoop.now))
         }
+        self.send(response, to: job, respond: respond)
+    }
+
+    private func send(
+        _ response: LocalResponse, to job: Machine.Job,
+        respond: @escaping (ProtobufConnectionHandler, Response.AnyBody) -> Void
+    ) {
+        guard let context = self.context else { return }
         let later = NIOLoopBound((self, respond), eventLoop: context.eventLoop)
         switch response {
         case .now(let response): respond(self, response)
@@ -283,7 +294,8 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
                 }
             }
         case .dump(let name):
-            self.node.dump(database: name) { [id = job.id] result, permit in
+            self.node.dump(database: name, for: job.context(at: context.eventLoop.now)) {
+                [id = job.id] result, permit in
                 later.eventLoop.execute {
                     let (handler, respond) = later.value
                     handler.send(result, permit, to: id) { respond(handler, $0) }
