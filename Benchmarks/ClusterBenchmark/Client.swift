@@ -97,6 +97,13 @@ struct Client: Sendable {
             }
             let values = bindings
             try await self.connection.withTransaction { _ in try await insert.execute(bindings: values) }
+        case .batches:
+            var batch = DqliteBatch()
+            for _ in 0..<Workload.rowsPerBatch {
+                batch.add(
+                    "INSERT INTO entry (account, note) VALUES (\(self.random.below(1_000_003)), \(Workload.note))")
+            }
+            _ = try await self.connection.execute(batch)
         case .blobInserts: try await insert.execute(self.data.blob)
         default:
             try await insert.execute(

@@ -131,9 +131,9 @@ final class Cluster {
 
     static func connect(
         to port: Int, database: String = Cluster.database, tls: DqliteTLSConfiguration? = nil,
-        group: MultiThreadedEventLoopGroup
+        encoding: DqliteConnectionConfiguration.Encoding = .dqlite, group: MultiThreadedEventLoopGroup
     ) async throws -> DqliteConnection {
-        var configuration = DqliteConnectionConfiguration(encoding: .dqlite)
+        var configuration = DqliteConnectionConfiguration(encoding: encoding)
         (configuration.callTimeout, configuration.tls) = (.seconds(30), tls)
         return try await DqliteConnection.connect(
             to: .hostname("127.0.0.1", port: port), database: database, configuration: configuration,

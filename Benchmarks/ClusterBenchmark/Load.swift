@@ -21,7 +21,9 @@ struct Load {
             var clients: [Client] = []
             do {
                 for index in 0..<count {
-                    let connection = try await Cluster.connect(to: leader.port, tls: cluster.tls, group: self.group)
+                    let connection = try await Cluster.connect(
+                        to: leader.port, tls: cluster.tls, encoding: workload == .batches ? .protobuf : .dqlite,
+                        group: self.group)
                     clients.append(
                         try await Client(
                             workload, self.data, connection, backoff: self.backoff, seed: index * 7919))

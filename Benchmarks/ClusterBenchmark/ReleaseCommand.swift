@@ -10,8 +10,8 @@ struct ReleaseCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "release", abstract: "Compare the speed and the memory with those of an earlier release.",
         discussion: """
-            Clusters of three nodes insert and select rows. Single nodes with a large database restart, and scan it. \
-            The two programs take turns. The variable RELEASED_DQLITE names the earlier one.
+            Clusters of three nodes insert and select rows, and run batches. Single nodes with a large database \
+            restart, and scan it. The two programs take turns. RELEASED_DQLITE names the earlier one.
             """)
 
     @Option(help: "Number of rounds. The table shows medians.") var rounds = 9
@@ -85,7 +85,7 @@ struct ReleaseCommand: AsyncParsableCommand {
                 for sql in Workload.schema { try await connection.execute(DqliteQuery(unsafeSQL: sql)) }
             }
         }
-        for workload in self.insertsOnly ? [Workload.inserts] : [.inserts, .selects] {
+        for workload in self.insertsOnly ? [Workload.inserts] : [.inserts, .selects, .batches] {
             for clients in self.clients {
                 try await self.compare("\(workload.title), \(clients) at a time, per s", clusters, &table) {
                     try await load.run(workload, on: $0, clients: clients, time: .seconds(self.seconds)).round.rate

@@ -3,10 +3,13 @@ import ArgumentParser
 /// An operation that clients repeat during a round.
 enum Workload: String, CaseIterable, ExpressibleByArgument, Sendable {
     case inserts, selects, transactions, bulk, mix, scan
+    /// Atomic batches, which C dqlite lacks.
+    case batches
     case blobInserts = "blob-inserts"
     case blobReads = "blob-reads"
 
     static let rowsPerTransaction = 100
+    static let rowsPerBatch = 10
     static let blobSize = 1 << 20
     static let blobs = 16
 
@@ -16,6 +19,7 @@ enum Workload: String, CaseIterable, ExpressibleByArgument, Sendable {
         case .selects: "select one row"
         case .transactions: "transaction, \(Self.rowsPerTransaction) INSERTs"
         case .bulk: "transaction, 1 INSERT of \(Self.rowsPerTransaction)"
+        case .batches: "batch of \(Self.rowsPerBatch) INSERTs"
         case .mix: "80% selects, 20% inserts"
         case .scan: "full scan, rows"
         case .blobInserts: "insert a 1 MiB blob"
@@ -59,7 +63,7 @@ enum Workload: String, CaseIterable, ExpressibleByArgument, Sendable {
     /// The statement that a client prepares for writing, or `nil` if it only reads.
     var insert: String? {
         switch self {
-        case .inserts, .transactions, .mix: "INSERT INTO entry (account, amount, note) VALUES (?, ?, ?)"
+        case .inserts, .transactions, .batches, .mix: "INSERT INTO entry (account, amount, note) VALUES (?, ?, ?)"
         // Use two parameters per row, because C dqlite 1.11 accepts at most 255 in a request.
         case .bulk:
             "INSERT INTO entry (account, note) VALUES "
@@ -75,7 +79,7 @@ enum Workload: String, CaseIterable, ExpressibleByArgument, Sendable {
         case .selects, .mix: "SELECT id, name, price FROM item WHERE id = ?"
         case .scan: "SELECT id, name, price FROM item"
         case .blobReads: "SELECT data FROM blob WHERE id = ?"
-        case .inserts, .transactions, .bulk, .blobInserts: nil
+        case .inserts, .transactions, .bulk, .batches, .blobInserts: nil
         }
     }
 }
