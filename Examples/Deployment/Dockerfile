@@ -9,9 +9,9 @@ COPY . .
 RUN scripts/install /opt/dqlite
 
 FROM debian:bookworm-slim
-# The shell of "dqlite sql" loads libedit.
+# The shell of "dqlite sql" loads libedit. A continuous backup in S3 needs the authorities.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends libedit2 libsqlite3-0 libstdc++6 \
+    && apt-get install -y --no-install-recommends ca-certificates libedit2 libsqlite3-0 libstdc++6 \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 dqlite \
     && useradd --uid 10001 --gid 10001 --no-create-home --shell /usr/sbin/nologin dqlite \
