@@ -44,6 +44,7 @@ struct BackupCommand: AsyncParsableCommand {
         let line = ProgressLine("Looking for the leader")
         defer { line.end() }
         try await cancelingOnSignals { [database, path = self.file, timeout = self.stallTimeout ?? .seconds(20)] in
+            try PartialFile.checkIsOutsideOfData(path)
             let file = try PartialFile(path)
             defer { file.discard() }
             let (address, pages) = try await database.withConnection { connection in

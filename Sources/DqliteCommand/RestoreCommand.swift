@@ -7,14 +7,16 @@ struct RestoreCommand: AsyncParsableCommand {
         commandName: "restore",
         abstract: "Restore databases from a continuous backup, as they were at a time.",
         usage: """
-            dqlite restore --from <location> [--time <time>] <database> <file>
-            dqlite restore --from <location> [--time <time>] --all <folder>
-            dqlite restore --from <location> [--time <time>] --list
+            dqlite restore --from <location> [--time <time> | --moment <number>] <database> <file>
+            dqlite restore --from <location> [--time <time> | --moment <number>] --all <folder>
+            dqlite restore --from <location> [--time <time> | --moment <number>] --list
+            dqlite restore --from <location> --moments
+            dqlite restore --from <location> --check
             """,
         discussion: """
             The result is an ordinary SQLite database, which "dqlite import" puts into a cluster. A file appears only \
-            when it has matched its digest and has passed SQLite's integrity check, and then replaces an older one. \
-            The command needs no node, and only reads the backup.
+            when it has matched its digest and has passed SQLite's integrity check, and then replaces an older \
+            database. The command needs no node, and only reads the backup.
             """)
 
     private enum StorageSettings: SettingGroup {
@@ -38,11 +40,20 @@ struct RestoreCommand: AsyncParsableCommand {
         })
     var time: DqliteBackupTime?
 
+    @Option(help: ArgumentHelp("Restore the moment with this number, which --moments shows.", valueName: "number"))
+    var moment: UInt64?
+
     @Option(help: "The ID of the cluster, if several have used the location.")
     var cluster: String?
 
     @Flag(help: "Show the times that can be restored, and the databases at --time.")
     var list = false
+
+    @Flag(help: "Show the number and the time of every moment.")
+    var moments = false
+
+    @Flag(help: "Read the whole backup, and fail if a moment cannot be restored.")
+    var check = false
 
     @Option(
         help: ArgumentHelp(
@@ -66,9 +77,15 @@ struct RestoreCommand: AsyncParsableCommand {
     var file: String?
 
     func validate() throws {
-        guard [self.list, self.all != nil, self.database != nil].count(where: { $0 }) == 1,
+        guard [self.list, self.moments, self.check, self.all != nil, self.database != nil].count(where: { $0 }) == 1,
             (self.database == nil) == (self.file == nil)
-        else { throw ValidationError("Specify either a database and a file, or --all, or --list.") }
+        else {
+            throw ValidationError(
+                "Specify either a database and a file, or one of --all, --list, --moments, and --check.")
+        }
+        guard [self.time != nil, self.moment != nil, self.moments || self.check].count(where: { $0 }) <= 1 else {
+            throw ValidationError("Specify at most one of --time, --moment, --moments, and --check.")
+        }
         guard self.file != "-" else {
             throw ValidationError("a database cannot go to standard output, because it is checked first; name a file")
         }
@@ -79,7 +96,7 @@ struct RestoreCommand: AsyncParsableCommand {
         let line = ProgressLine("Listing the backup")
         defer { line.end() }
         try await cancelingOnSignals { [self] in
-            let text = try await self.list ? self.listing(settings) : self.restore(settings, line)
+            let text = try await self.list ? self.listing(settings) : self.run(on: self.reader(settings, line))
             line.end()
             try show(text)
         }
@@ -94,11 +111,32 @@ struct RestoreCommand: AsyncParsableCommand {
         return settings
     }
 
-    private func restore(_ settings: DqliteNodeConfiguration.ContinuousBackup, _ line: ProgressLine) async throws
-        -> String
+    private func reader(_ settings: DqliteNodeConfiguration.ContinuousBackup, _ line: ProgressLine? = nil) async throws
+        -> DqliteBackupReader
     {
         var backup = try await DqliteBackupReader(settings, cluster: self.cluster)
-        backup.work = line.work
+        if let line { backup.work = line.work }
+        return try self.moment.map(backup.selecting) ?? backup
+    }
+
+    private func run(on backup: DqliteBackupReader) async throws -> String {
+        if self.moments {
+            let rows = backup.timeline.map { moment in
+                ["\(moment.number)", "\(moment.time)", moment.holeSince.map { "ends a hole since \($0)" } ?? ""]
+            }
+            return Terminal.table(["MOMENT", "TIME", ""], rows)
+        }
+        guard self.check else { return try await self.restore(from: backup) }
+        let problems = try await backup.check()
+        guard !problems.isEmpty else {
+            return "The backup is intact, up to \(backup.moments.last?.description ?? "").\n"
+        }
+        let shown = problems.prefix(20) + (problems.count > 20 ? ["and \(problems.count - 20) more"] : [])
+        throw Refusal("the backup is not intact: " + shown.joined(separator: "; "))
+    }
+
+    private func restore(from backup: DqliteBackupReader) async throws -> String {
+        var backup = backup
         backup.definitions = try self.extensions.load()
         let moment: DqliteBackupTime
         let databases: [DqliteBackupReader.Database]
@@ -110,22 +148,30 @@ struct RestoreCommand: AsyncParsableCommand {
         }
         let subject =
             self.database.map(Terminal.safe) ?? "\(databases.count) database\(databases.count == 1 ? "" : "s")"
-        let notes = databases.filter { !$0.isCurrent }.map {
+        var notes = databases.filter { !$0.isCurrent }.map {
             "The database \(Terminal.safe($0.name)) is older than that, because the leader's copy was damaged.\n"
+        }
+        if let time = self.time, time > moment, moment == backup.moments.last {
+            notes.append("That is the newest moment. If there were changes until \(time), the backup lacks them.\n")
         }
         return "Restored \(subject) as of \(moment).\n" + notes.joined()
     }
 
     private func listing(_ settings: DqliteNodeConfiguration.ContinuousBackup) async throws -> String {
         let all =
-            try await self.cluster == nil
-            ? DqliteBackupReader.all(in: settings) : [DqliteBackupReader(settings, cluster: self.cluster)]
+            try await self.cluster == nil && self.moment == nil
+            ? DqliteBackupReader.all(in: settings) : [self.reader(settings)]
         var sections: [String] = []
         for backup in all {
             let moments = backup.moments
             var text = "Cluster \(Terminal.safe(backup.cluster))\n  moments  \(moments.count)\n"
             text += "  oldest   \(moments[0])\n  newest   \(moments[moments.count - 1])\n"
             for gap in backup.gaps { text += "  missing  after \(gap.after), before \(gap.before)\n" }
+            for (earlier, moment) in zip(backup.timeline, backup.timeline.dropFirst()) {
+                if let since = moment.holeSince { text += "  hole     from \(since) to \(moment.time)\n" }
+                guard moment.time < earlier.time else { continue }
+                text += "  clock    goes back from \(earlier.time) to \(moment.time), at moment \(moment.number)\n"
+            }
             do {
                 let (moment, databases) = try await backup.databases(at: self.time)
                 let rows = databases.map {

@@ -31,6 +31,22 @@ package final class DataDirectory: Sendable {
     /// The directory of the log files.
     var log: String { self.path + "/log" }
 
+    /// Returns the data directory that contains a path, or `nil` if none does. The path need not exist.
+    static func enclosing(_ path: String) -> String? {
+        var folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "./"
+        if let resolved = realpath(folder, nil) {
+            folder = String(cString: resolved)
+            free(resolved)
+        } else {
+            return folder == "./" ? nil : self.enclosing(String(folder.dropLast()))
+        }
+        while let slash = folder.lastIndex(of: "/") {
+            if ["lock", "identity", "databases"].allSatisfy({ access("\(folder)/\($0)", F_OK) == 0 }) { return folder }
+            folder = String(folder[..<slash])
+        }
+        return nil
+    }
+
     /// Locks the directory, and creates it if it is missing.
     init(path: String) throws(DqliteNodeError) {
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else {

@@ -23,6 +23,7 @@ package final class PartialFile: Sendable {
         guard !path.isEmpty else { throw DqliteNodeError(.backup, "the path of the backup is empty") }
         let temporaryPath = path + ".partial"
         try Self.checkCanReplace(path)
+        try Self.checkIsNoOtherFile(path)
         try Self.checkCanReplace(temporaryPath)
         let descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw Self.failure(path) }
@@ -70,7 +71,7 @@ package final class PartialFile: Sendable {
         }
     }
 
-    /// Checks the content, makes it durable, and moves the file to its path, where it replaces an older file.
+    /// Checks the content, makes it durable, and moves the file to its path, where it replaces an older database.
     ///
     /// - Parameter definitions: Those with which the indexes were built, as far as they are at hand.
     /// - Throws: ``DqliteNodeError``, or `CancellationError` if the task is canceled.
@@ -95,6 +96,28 @@ package final class PartialFile: Sendable {
                 try SnapshotFiles.syncDirectory(parent)
             }
         }
+    }
+
+    /// Throws an error if a path is in the data directory of a node, which would take the file for damage.
+    package static func checkIsOutsideOfData(_ path: String) throws(DqliteNodeError) {
+        guard let directory = DataDirectory.enclosing(path) else { return }
+        throw DqliteNodeError(
+            .backup,
+            "cannot write \(path): it is in the data directory \(directory); write it elsewhere, and use "
+                + "\"dqlite import\" to put it into a cluster")
+    }
+
+    /// Throws an error if a file has content, but is no SQLite database.
+    private static func checkIsNoOtherFile(_ path: String) throws(DqliteNodeError) {
+        let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+        if descriptor < 0, errno == ENOENT { return }
+        guard descriptor >= 0 else { throw Self.failure(path) }
+        defer { close(descriptor) }
+        let magic = Array("SQLite format 3\0".utf8)
+        var start = [UInt8](repeating: 0, count: magic.count)
+        guard pread(descriptor, &start, magic.count, 0) != 0, start != magic else { return }
+        throw DqliteNodeError(
+            .backup, "cannot write \(path): the file exists, and is no SQLite database; remove it, or use another path")
     }
 
     /// Throws an error if a new file at a path would destroy something else than a file, or if SQLite would combine it

@@ -12,7 +12,7 @@ enum Quantity {
     private static let milliseconds: [(names: [String], factor: Int)] = [
         (["ms", "msec", "millisecond", "milliseconds"], 1), (["s", "sec", "secs", "second", "seconds"], 1000),
         (["min", "m", "mins", "minute", "minutes"], 60_000), (["h", "hr", "hour", "hours"], 3_600_000),
-        (["d", "day", "days"], 86_400_000),
+        (["d", "day", "days"], 86_400_000), (["w", "week", "weeks"], 604_800_000),
     ]
 
     /// Parses a size such as `4096`, `256MiB`, or `1.5 GB`. Returns `nil` if it is invalid or too large.

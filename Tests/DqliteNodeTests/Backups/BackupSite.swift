@@ -20,6 +20,10 @@ final class BackupSite: DqliteBackupStorage {
         /// Requests with these methods fail after they have taken effect, except for deletions.
         var failing: Set<String> = []
         var hangs = false
+        /// Whether the storage accepts no object before the next deletion.
+        var isFull = false
+        /// Returns `true` for the names that the storage does not accept.
+        var refuses: @Sendable (String) -> Bool = { _ in false }
         var server: ChildProcess?
     }
 
@@ -101,7 +105,9 @@ final class BackupSite: DqliteBackupStorage {
         try await Self.wait { !self.state.withLock { $0.hangs } }
         let fails = self.state.withLock { $0.failing.contains(method) }
         if fails, method == "delete" { throw Fault() }
+        if method == "put", self.state.withLock({ $0.isFull || $0.refuses(name) }) { throw Fault() }
         let value = try await body()
+        if method == "delete" { self.state.withLock { $0.isFull = false } }
         if fails { throw Fault() }
         return value
     }
@@ -136,10 +142,11 @@ final class BackupSite: DqliteBackupStorage {
 
     /// Runs a cluster that backs up to this site, and a client of its database `ledger`.
     func withCluster(
-        nodes: Int = 3, configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void = { _ in },
+        nodes: Int = 3, logger: Logger = BackupSite.logger,
+        configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void = { _ in },
         _ body: (DqliteTestCluster, DqliteClient) async throws -> Void
     ) async throws {
-        try await DqliteTestCluster.with(nodes: nodes) { configuration in
+        try await DqliteTestCluster.with(nodes: nodes, logger: logger) { configuration in
             self.configure(&configuration)
             configure(&configuration)
         } _: { cluster in
@@ -162,11 +169,11 @@ final class BackupSite: DqliteBackupStorage {
         var (ledger, steps) = (try Ledger(path: self.path + "/plain.db"), [Int]())
         let backup = try await DqliteBackupReader(self.settings)
         #expect(backup.gaps.isEmpty)
-        for time in backup.moments {
-            guard
-                try await backup.databases(at: time).databases.first(where: { $0.name == "ledger" })?.isCurrent == true
+        for moment in backup.timeline {
+            let backup = try backup.selecting(moment: moment.number)
+            guard try await backup.databases().databases.first(where: { $0.name == "ledger" })?.isCurrent == true
             else { continue }
-            try await backup.restore("ledger", at: time, to: self.path + "/out.db")
+            try await backup.restore("ledger", to: self.path + "/out.db")
             steps.append(try ledger.check(self.path + "/out.db"))
         }
         #expect(steps == steps.sorted())

@@ -73,6 +73,7 @@ struct StoredBackupTests {
             var ledger = try Ledger(path: path + "/plain.db")
             let (backup, file) = (try await Changed().reader(), path + "/out.db")
             try #require(backup.moments.count == Self.steps.count)
+            #expect(try await backup.check() == [])
             for (time, step) in zip(backup.moments, Self.steps) where step > 0 {
                 #expect(try await backup.restore("ledger", at: time, to: file).moment == time)
                 #expect(try ledger.check(file) == step)
@@ -108,6 +109,7 @@ struct StoredBackupTests {
                 if damage == "shortened" { bytes.removeLast(bytes.count / 3 + 1) }
                 if damage == "flipped" { bytes[bytes.count * (position % 7) / 7] ^= 0x80 }
                 let backup = try await Changed(name: name, bytes: damage == "missing" ? nil : bytes).reader()
+                let (problems, earlier) = (try await backup.check(), failures)
                 var lastGood: DqliteBackupTime?
                 for (time, step) in zip(moments, Self.steps) where step > 0 {
                     try? FileManager.default.removeItem(atPath: file)
@@ -123,6 +125,7 @@ struct StoredBackupTests {
                         failures += 1
                     }
                 }
+                #expect(failures == earlier || !problems.isEmpty, "the check misses \(name)")
             }
             #expect(failures >= names.count)
         }
@@ -148,6 +151,6 @@ struct StoredBackupTests {
         let history = History(cluster: "c", names: rounds.map { "history-c/rounds/" + $0 } + others)
         #expect(history.moments.map(\.time.milliseconds) == [20, 30, 25, 60])
         // The round with the earlier time can have changes from after the wanted time.
-        #expect(history.moment(at: DqliteBackupTime(milliseconds: 27))?.number == 2)
+        #expect(history.moments(at: DqliteBackupTime(milliseconds: 27)).map(\.number) == [2, 4])
     }
 }

@@ -36,7 +36,9 @@ struct UndoProcedureTests {
                 let before = DqliteBackupTime.now
                 time = before.description
                 try await cluster.wait { DqliteBackupTime.now > before }
-                try await cluster.sql("DELETE FROM bookmark; CREATE TABLE later AS SELECT 'kept' AS a")
+                // The service goes on after the mistake, and uses an ID again.
+                try await cluster.sql("DELETE FROM bookmark; INSERT INTO bookmark VALUES (1, 'new')")
+                try await cluster.sql("CREATE TABLE later AS SELECT 'kept' AS a")
                 try await cluster.run("dqlite database delete --members 10.0.0.1:9001 --yes tenant-42")
                 try await waitForDatabases(["bookmarks"])
 
@@ -45,24 +47,35 @@ struct UndoProcedureTests {
                 for command in [
                     "dqlite restore --from s3://bucket/prefix --time 2026-03-01T02:15:00Z bookmarks out.db",
                     """
-                    sqlite3 out.db ".mode insert bookmark" "SELECT * FROM bookmark" | (echo "BEGIN;"; cat; \
-                    echo "COMMIT;") | \
+                    sqlite3 -readonly out.db "SELECT 'BEGIN; CREATE TABLE old AS SELECT * FROM bookmark WHERE 0;'" \
+                    ".mode insert old" "SELECT * FROM bookmark" ".mode list" "SELECT 'COMMIT;'" | \
                     dqlite sql --members 10.0.0.1:9001 bookmarks
+                    """,
+                    """
+                    dqlite sql --members 10.0.0.1:9001 bookmarks \
+                    "INSERT INTO bookmark SELECT * FROM old WHERE id NOT IN (SELECT id FROM bookmark)"
                     """,
                     "dqlite restore --from s3://bucket/prefix --time 2026-03-01T02:15:00Z tenant-42 tenant.db",
                     "dqlite import --members 10.0.0.1:9001 --replace tenant-42 tenant.db",
                 ] {
                     try await cluster.run(printed(command))
                 }
-                try await cluster.checkData()
-                try await cluster.sql("DROP TABLE bookmark")
+                #expect(try await cluster.sql("SELECT id, url FROM bookmark").hasSuffix("1\tnew\n2\tb\n"))
                 try await cluster.run(
                     """
-                    sqlite3 out.db "SELECT sql || ';' FROM sqlite_schema WHERE name = 'bookmark'" \
+                    dqlite sql --members 10.0.0.1:9001 bookmarks \
+                    "UPDATE bookmark SET url = old.url FROM old WHERE old.id = bookmark.id"
+                    """)
+                try await cluster.checkData()
+                try await cluster.sql("DROP TABLE old; DROP TABLE bookmark")
+                try await cluster.run(
+                    """
+                    sqlite3 -readonly out.db \
+                    "SELECT 'BEGIN;' || sql || ';' FROM sqlite_schema WHERE name = 'bookmark'" \
                     ".mode insert bookmark" "SELECT * FROM bookmark" ".mode list" \
                     "SELECT sql || ';' FROM sqlite_schema WHERE tbl_name = 'bookmark' AND \
-                    type != 'table' AND sql NOT NULL" | \
-                    (echo "BEGIN;"; cat; echo "COMMIT;") | dqlite sql --members 10.0.0.1:9001 bookmarks
+                    type != 'table' AND sql NOT NULL" \
+                    "SELECT 'COMMIT;'" | dqlite sql --members 10.0.0.1:9001 bookmarks
                     """)
                 try await cluster.checkData()
                 #expect(try await cluster.sql(".indexes").contains("by_url"))
@@ -74,6 +87,13 @@ struct UndoProcedureTests {
                 cluster.stop(1, 2, 3, with: SIGKILL)
                 for machine in 1...3 { try FileManager.default.removeItem(atPath: cluster.directory(machine)) }
                 let old = try await site.objects()
+                let verdict = try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --check"))
+                #expect(verdict.hasPrefix("The backup is intact"))
+                let moments = try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --moments"))
+                let last = try #require(moments.split(separator: "\n").last).split(separator: " ")
+                let numbered = printed("dqlite restore --from s3://bucket/prefix --moment 4711 bookmarks out.db")
+                let restored = try await cluster.run(numbered.replacing("--moment 4711", with: "--moment \(last[0])"))
+                #expect(restored == "Restored bookmarks as of \(last[1]).\n")
                 try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --all restored"))
                 try await cluster.run("dqlite import --data-dir /var/lib/dqlite --all restored")
                 try cluster.start(1, 2, 3)

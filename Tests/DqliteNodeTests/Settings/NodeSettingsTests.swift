@@ -106,7 +106,8 @@ import Testing
         for (text, bytes) in sizes { #expect(Quantity.bytes(text) == bytes, "\(text)") }
         let milliseconds: [String: Int?] = [
             "500ms": 500, "30s": 30_000, "1.5 s": 1500, "10min": 600_000, "10m": 600_000, "2H": 7_200_000,
-            "1h30m": 5_400_000, "2 seconds": 2000, "1d": 86_400_000, "": nil, "30": nil, "1m30": nil, "-1s": nil,
+            "1h30m": 5_400_000, "2 seconds": 2000, "1d": 86_400_000, "1w": 604_800_000, "": nil, "30": nil, "1m30": nil,
+            "-1s": nil,
             "1us": nil, "999999999d": nil,
         ]
         for (text, count) in milliseconds {

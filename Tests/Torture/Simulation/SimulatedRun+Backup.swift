@@ -52,24 +52,25 @@ extension SimulatedRun {
         let backup = try await DqliteBackupReader(settings)
         if !backup.gaps.isEmpty { self.cluster.report(.lost, "the backup has gaps: \(backup.gaps)") }
         var reached = 0
-        for (number, time) in backup.moments.sorted().enumerated() {
+        for (number, moment) in backup.timeline.enumerated() {
+            let (backup, time) = (try backup.selecting(moment: moment.number), moment.time)
             do {
-                let names = try await backup.databases(at: time).databases.filter(\.isCurrent).map(\.name)
+                let names = try await backup.databases().databases.filter(\.isCurrent).map(\.name)
                 if names.contains(Self.ledger) {
-                    try await backup.restore(Self.ledger, at: time, to: file)
+                    try await backup.restore(Self.ledger, to: file)
                     let step = try ledger.check(file)
                     if step < reached { self.cluster.report(.lost, "the backup goes back from \(reached) to \(step)") }
                     reached = step
                     await self.cluster.count(.restoredMoment)
                 }
                 guard let tenant = names.first(where: { $0 == "tenant-\(number % 3 + 1).db" }) else { continue }
-                try await backup.restore(tenant, at: time, to: file)
+                try await backup.restore(tenant, to: file)
                 if try runSQLite(SimulatedTenant.check, in: file).first?.hasPrefix("-") != false {
                     self.cluster.report(.divergence, "\(tenant) is wrong in the backup at \(time)")
                 }
             } catch {
                 // The leader may have deleted the moment in the meantime.
-                guard try await DqliteBackupReader(settings).moments[0] <= time else { continue }
+                guard try await DqliteBackupReader(settings).timeline[0].number <= moment.number else { continue }
                 self.cluster.report(.divergence, "the backup is wrong at \(time): \(error)")
             }
         }

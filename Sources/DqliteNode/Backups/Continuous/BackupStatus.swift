@@ -6,9 +6,9 @@ import Logging
 /// The state of a member's continuous backup.
 struct BackupStatus: Equatable, Sendable {
     /// The activities that can fail independently, the most important one first.
-    enum Activity: Comparable { case rounds, databases, bases, deletion }
+    enum Activity: Comparable { case rounds, databases, bases, deletion, clock }
 
-    /// Whether this member stores the changes.
+    /// Whether this member stores the changes, because it has been the leader in the current term.
     var isLeading = false
     /// The last time at which the storage is known to have had all changes, or the beginning of the leadership.
     var completeAt = ContinuousClock.now
@@ -21,6 +21,13 @@ struct BackupStatus: Equatable, Sendable {
     /// Counts the requests for an early round, and those that are done.
     var requested = 0
     var served = 0
+
+    func mayLackChanges(of engine: Engine) -> Bool { self.storedIndex.map { $0 < engine.newestChange } ?? true }
+}
+
+extension DqliteNodeConfiguration.ContinuousBackup {
+    /// The age of a missing change above which the backup is behind, and will have a hole.
+    var tolerableLag: Duration { self.interval * 5 + .seconds(10) }
 }
 
 extension Member {
@@ -30,10 +37,10 @@ extension Member {
         guard settings.isEnabled else { return nil }
         var report = ContinuousBackupReport(location: settings.place)
         guard status.isLeading, let engine = self.engines.engine else { return report }
-        if status.storedIndex.map({ $0 < engine.newestChange }) ?? true {
+        if status.mayLackChanges(of: engine) {
             let lag = ContinuousClock.now - status.completeAt
             report.lagMilliseconds = max(1, lag.wholeMilliseconds)
-            report.behind = lag > settings.interval * 5 + .seconds(10)
+            report.behind = lag > settings.tolerableLag
         }
         report.storedMilliseconds = UInt64(max(0, status.storedTime?.milliseconds ?? 0))
         report.error = status.conflict ?? status.errors.min { $0.key < $1.key }?.value ?? ""
@@ -48,6 +55,8 @@ extension Member {
         var metadata: Logger.Metadata = ["dqlite.backup": "\(self.configuration.continuousBackup.place)"]
         metadata["error"] = problem.map { "\($0.printable)" }
         switch (activity, problem) {
+        case (.clock, nil): break
+        case (.clock, _): self.logger.warning("The clock is behind the continuous backup", metadata: metadata)
         case (.deletion, nil): self.logger.notice("The continuous backup deletes old objects again", metadata: metadata)
         case (.deletion, _):
             self.logger.warning("Cannot delete old objects of the continuous backup", metadata: metadata)
@@ -56,7 +65,7 @@ extension Member {
         }
     }
 
-    /// Stores the newest changes now, if this member is the leader and its storage works.
+    /// Stores the newest changes now, if this member is responsible for them and its storage works.
     ///
     /// A member that has just restarted knows only the pages that have changed since. If the storage lacked earlier
     /// changes, it would have to store whole databases as the next leader.
@@ -73,21 +82,51 @@ extension Member {
             atMost: limit)
     }
 
-    /// Stores the changes of all databases whenever this member is the leader. Runs until the task is canceled.
+    /// Stores the changes of each term in which this member is the leader. Runs until the task is canceled.
     func backUpContinuously(to storage: any DqliteBackupStorage) async throws {
+        self.logSettingsOfBackup()
         while try await self.state.wait(until: { $0.leadership.isServing && $0.view.configuration.cluster != nil }) {
             let state = self.state.current
             guard state.leadership.isServing, let cluster = state.view.configuration.cluster else { continue }
             self.backup.change { $0 = BackupStatus(isLeading: true, conflict: $0.conflict, requested: $0.requested) }
-            defer { self.backup.change { $0.isLeading = false } }
+            defer { self.endBackup(hasSuccessor: self.state.current.view.term != state.view.term) }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 if let engine = self.engines.engine, self.backup.current.conflict == nil {
                     let writer = BackupWriter(self, engine, storage, cluster: cluster, term: state.view.term)
                     group.addTask { await writer.run() }
                 }
                 defer { group.cancelAll() }
-                try await self.state.wait(until: { $0.view.term != state.view.term || $0.part != .leader })
+                try await self.state.wait(until: { $0.view.term != state.view.term })
             }
+        }
+    }
+
+    private func logSettingsOfBackup() {
+        let settings = self.configuration.continuousBackup
+        let metadata: Logger.Metadata = [
+            "dqlite.backup": "\(settings.place)", "retention": "\(Quantity.description(settings.retention))",
+        ]
+        self.logger.info("The leader stores a continuous backup", metadata: metadata)
+        guard settings.storage == nil, case .directory(let path)? = settings.location.flatMap(BackupLocation.init),
+            DataDirectory.enclosing(path + "/") != nil
+        else { return }
+        self.logger.warning(
+            "The continuous backup is inside a data directory, and would be lost with it", metadata: metadata)
+    }
+
+    /// Says so if the storage may lack changes that this member has committed.
+    private func endBackup(hasSuccessor: Bool) {
+        self.backup.change { $0.isLeading = false }
+        let status = self.backup.current
+        guard self.engines.engine.map(status.mayLackChanges) ?? true else { return }
+        let metadata: Logger.Metadata = [
+            "dqlite.backup": "\(self.configuration.continuousBackup.place)",
+            "stored_up_to": "\(status.storedTime?.description ?? "unknown")",
+        ]
+        if hasSuccessor {
+            self.logger.notice("The continuous backup needs the next leader for the last changes", metadata: metadata)
+        } else {
+            self.logger.warning("The continuous backup may lack the last changes", metadata: metadata)
         }
     }
 }

@@ -5,7 +5,9 @@ import DqliteRaft
 import Logging
 import Synchronization
 
-/// Stores the rounds of one leader in one term (rule 66). `BackupWriter+Bases.swift` has its slower work.
+/// Stores the rounds of one leader in one term (rule 66). Other files have its slower work.
+///
+/// It outlives the leadership until the term ends, because no other node may be left to store the last changes.
 final class BackupWriter: Sendable {
     /// The newest round in the storage.
     struct Newest: Equatable, Sendable {
@@ -43,7 +45,10 @@ final class BackupWriter: Sendable {
 
     var settings: DqliteNodeConfiguration.ContinuousBackup { self.member.configuration.continuousBackup }
 
-    private func leads(in state: MemberState) -> Bool { state.view.term == self.term && state.part == .leader }
+    var isLeader: Bool {
+        let state = self.member.state.current
+        return state.view.term == self.term && state.part == .leader
+    }
 
     /// Runs until the task is canceled, or until it finds that it must not write to the storage.
     func run() async {
@@ -51,7 +56,8 @@ final class BackupWriter: Sendable {
             try await self.persist(.rounds) { try await self.takeOver() }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { try await self.storeRounds() }
-                group.addTask { try await self.maintain() }
+                group.addTask { try await self.storeBasesWhenDue() }
+                group.addTask { try await self.deleteWhenDue() }
                 defer { group.cancelAll() }
                 try await group.next()
             }
@@ -87,14 +93,20 @@ final class BackupWriter: Sendable {
         try Task.checkCancellation()
         if error is Conflict { throw error }
         // The task is about to be canceled.
-        guard self.leads(in: self.member.state.current) else { return }
+        guard self.isInOwnTerm else { return }
         self.member.note(DqliteNode.message(of: error), in: activity)
     }
 
-    /// Throws an error unless this member's copy may be trusted, and it has been the leader up to now.
+    /// Whether the databases have no change of a later leader. With one, a round would look like another past.
+    private var isInOwnTerm: Bool {
+        self.member.state.current.view.term == self.term
+            && self.engine.term(of: self.engine.currentIndex) ?? self.term <= self.term
+    }
+
+    /// Throws an error unless this member's copy may be trusted, and belongs to this term.
     func checkCopy() throws {
         let state = self.member.state.current
-        guard self.leads(in: state) else { throw CancellationError() }
+        guard self.isInOwnTerm else { throw CancellationError() }
         guard !state.isDisputed, state.damage == nil else {
             throw DqliteNodeError(.backup, "the leader's databases may differ from the other copies")
         }
@@ -128,6 +140,7 @@ final class BackupWriter: Sendable {
         newest.databases = content?.databases ?? []
         self.findLosses(of: newest, in: history)
         self.newest.change { $0 = newest }
+        self.member.backup.change { $0.storedTime = round.time }
     }
 
     /// Throws a ``Conflict`` unless a round can be from the past of this cluster. Blocks on disk I/O.
@@ -187,23 +200,30 @@ final class BackupWriter: Sendable {
 
     // MARK: Rounds
 
+    /// The result of looking for changes.
+    private struct Look {
+        /// The databases of the newest round. Their indexes may be higher than the stored ones.
+        var databases: [BackupEntry]
+        /// The beginning of the look, or `nil` if it was that of another leader.
+        var start: ContinuousClock.Instant?
+        var lackedDisk = false
+    }
+
     private func storeRounds() async throws {
-        var databases = self.newest.current?.databases ?? []
+        var look = Look(databases: self.newest.current?.databases ?? [])
         while true {
             let (start, request) = (ContinuousClock.now, self.member.backup.current.requested)
-            try await self.persist(.rounds) { databases = try await self.storeRound(after: databases) }
+            try await self.persist(.rounds) { look = try await self.storeRound(after: look) }
             self.member.backup.change { $0.served = request }
-            let rest = max(.zero, start + self.settings.interval - .now)
+            // Frequent rounds are small enough for the memory.
+            let rest = max(.zero, start + self.settings.interval / (look.lackedDisk ? 10 : 1) - .now)
             try await self.member.backup.wait(until: { $0.requested > request }, atMost: rest)
         }
     }
 
     /// Stores a round if anything has changed.
-    ///
-    /// - Parameter previous: The databases of the newest round. Their indexes may be higher than the stored ones.
-    /// - Returns: The same for the next call.
-    private func storeRound(after previous: [BackupEntry]) async throws -> [BackupEntry] {
-        let (start, last) = (ContinuousClock.now, self.newest.current?.round)
+    private func storeRound(after look: Look) async throws -> Look {
+        let (start, last, previous) = (ContinuousClock.now, self.newest.current?.round, look.databases)
         let shared = self.shared.withLock { $0 }
         let builder = RoundBuilder(
             engine: self.engine, sizes: self.settings.sizes,
@@ -214,7 +234,8 @@ final class BackupWriter: Sendable {
         try self.checkCopy()
         let outcome = try await DqliteNode.interruptible { try builder.build($0) }
         try self.checkCopy()
-        self.member.note(outcome.problem, in: .databases)
+        self.member.note(outcome.problem ?? self.lastingLack(in: outcome.databases), in: .databases)
+        self.member.note(last.flatMap(Self.disorder), in: .clock)
         if outcome.databases.count != previous.count
             || zip(previous, outcome.databases).contains(where: { $0.isOutdated(by: $1) })
         {
@@ -227,6 +248,11 @@ final class BackupWriter: Sendable {
                 pagesPerPart: UInt32(builder.sizes.part), partChecksums: builder.pages.checksums,
                 databases: outcome.databases, nextBase: BackupLink(term: round.term, number: shared.nextBase),
                 entryChecksum: try await DqliteNode.blocking { self.checksum(at: outcome.index) })
+            if let last, outcome.databases.map(\.digest) != previous.map(\.digest) {
+                let earlier = look.start.map { round.time.milliseconds - Int64((.now - $0).wholeMilliseconds) }
+                try await self.markHole(
+                    before: round, since: earlier.map(DqliteBackupTime.init(milliseconds:)) ?? last.time)
+            }
             try await self.upload(content, builder.pages, as: self.names.name(of: round))
             self.newest.change { $0 = Newest(round: round, databases: outcome.databases) }
         }
@@ -236,7 +262,31 @@ final class BackupWriter: Sendable {
             (status.storedIndex, status.storedTime) = (isComplete ? outcome.index : nil, time)
             if isComplete { status.completeAt = start }
         }
-        return outcome.databases
+        return Look(databases: outcome.databases, start: start, lackedDisk: builder.pages.lacksDisk)
+    }
+
+    /// Names a database that cannot be restored, if the backup is behind.
+    private func lastingLack(in databases: [BackupEntry]) -> String? {
+        guard .now - self.member.backup.current.completeAt > self.settings.tolerableLag,
+            let entry = databases.first(where: { $0.incompleteSince != 0 })
+        else { return nil }
+        return
+            "the database \(entry.name.debugDescription) cannot be restored from moment \(entry.incompleteSince) on, "
+            + "because no whole copy of it is stored yet"
+    }
+
+    /// Describes a clock that is more than a second behind a stored round.
+    private static func disorder(after round: History.Round) -> String? {
+        guard DqliteBackupTime.now.milliseconds < round.time.milliseconds - 1000 else { return nil }
+        return "the leader's clock is before \(round.time), the time of moment \(round.number); one of the clocks is "
+            + "or was wrong, so some moments can be restored only by their numbers"
+    }
+
+    /// Records that a round may have much older changes. Otherwise, that time would look like one without any.
+    private func markHole(before round: History.Round, since: DqliteBackupTime) async throws {
+        guard .milliseconds(round.time.milliseconds - since.milliseconds) > self.settings.tolerableLag else { return }
+        let name = self.names.name(ofHoleBefore: round.id, since: since)
+        try await self.persist(.rounds) { try await self.storage.put(name, bytes: []) }
     }
 
     /// Stores the same bytes until it succeeds. A request that has failed can still take effect, so the number of the

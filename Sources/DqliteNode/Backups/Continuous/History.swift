@@ -36,6 +36,8 @@ struct History: Sendable {
     private var lackParts: (rounds: [UInt64], bases: Set<ID>) = ([], [])
     /// Rounds with lower numbers are kept only for their pages. They are no longer moments that can be restored.
     private(set) var oldest: UInt64 = 0
+    /// For each round that ends a hole: the time from which the backup may have lacked its changes.
+    private(set) var holes: [ID: DqliteBackupTime] = [:]
     /// All objects, including parts and what failures have left behind.
     private(set) var objects: (rounds: [(String, ID)], bases: [(String, ID)], marks: [(String, UInt64)]) = ([], [], [])
 
@@ -62,6 +64,10 @@ struct History: Sendable {
                 let id = ID(term: numbers[0], number: numbers[1])
                 self.objects.bases.append((name, id))
                 if isWhole, numbers.count == 3 { self.bases[id] = Int(numbers[2]) }
+            case ("holes", 3):
+                let id = ID(term: numbers[0], number: numbers[1])
+                self.objects.rounds.append((name, id))
+                if isWhole { self.holes[id] = DqliteBackupTime(milliseconds: Int64(numbers[2])) }
             case ("oldest", 1):
                 self.objects.marks.append((name, numbers[0]))
                 if isWhole { self.oldest = max(self.oldest, numbers[0]) }
@@ -87,9 +93,6 @@ struct History: Sendable {
 
     /// The rounds that can be restored, unless objects are damaged or missing.
     var moments: ArraySlice<Round> { self.rounds.drop { $0.number < self.oldest } }
-
-    /// Returns the last moment before the first one after a time. Clocks differ, so times may be out of order.
-    func moment(at time: DqliteBackupTime) -> Round? { self.moments.prefix { $0.time <= time }.last }
 
     /// Returns the position of the first round whose number is at least this one.
     private func position(of number: UInt64) -> Int {
@@ -124,6 +127,10 @@ struct History: Sendable {
 
     /// Returns a name for messages about an object that is not listed.
     func name(ofMissing id: ID, in kind: String) -> String { self.name(in: kind, [id.term, id.number]) + "-…" }
+
+    func name(ofHoleBefore id: ID, since: DqliteBackupTime) -> String {
+        self.name(in: "holes", [id.term, id.number, UInt64(max(0, since.milliseconds))])
+    }
 
     func name(ofMark number: UInt64) -> String { self.name(in: "oldest", [number]) }
 

@@ -9,13 +9,25 @@ import DqliteEngine
 #endif
 
 /// The pages of a round, which wait for the storage so that no checkpoint has to. The last ones are in memory, and
-/// whole parts are in a file without a name. The methods block on disk I/O.
+/// whole parts are in a file without a name, or in memory if the disk lacks the space. The methods block on disk I/O.
 ///
 /// @unchecked: one task adds all pages before it reads any.
 final class StagedPages: @unchecked Sendable {
+    private enum Part {
+        case file(offset: Int)
+        case memory([UInt8])
+    }
+
+    /// The most parts in memory.
+    private static let memoryParts = 8
+
+    /// Whether the disk has had no space for a part.
+    private(set) var lacksDisk = false
     /// The pages that follow those of the parts.
     private(set) var rest: [UInt8] = []
     private(set) var checksums: [UInt32] = []
+    private var parts: [Part] = []
+    private var fileSize = 0
     private let partSize: Int
     private let path: String
     private var descriptor: CInt?
@@ -31,19 +43,22 @@ final class StagedPages: @unchecked Sendable {
 
     var count: Int { (self.checksums.count * self.partSize + self.rest.count) / StoredObject.recordSize }
 
-    /// Reserves space for more pages. Returns `false` if the log or the databases may need it.
+    /// Reserves space for more pages. Returns `false` if neither the disk nor the memory has it.
     func reserve(_ count: Int, in space: SpaceLedger) -> Bool {
-        let size = (self.rest.count + count * StoredObject.recordSize) / self.partSize * self.partSize
-        guard size > 0 else { return true }
+        let parts = (self.rest.count + count * StoredObject.recordSize) / self.partSize
+        guard parts > 0 else { return true }
         if self.descriptor == nil {
             unlink(self.path)
             let descriptor = open(self.path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-            guard descriptor >= 0 else { return false }
             unlink(self.path)
-            self.descriptor = descriptor
+            if descriptor >= 0 { self.descriptor = descriptor }
         }
-        self.reservation = try? space.reserve(size, leaving: SpaceLedger.marginOfCopies)
-        return self.reservation != nil
+        self.reservation =
+            self.descriptor == nil
+            ? nil : try? space.reserve(parts * self.partSize, leaving: SpaceLedger.marginOfCopies)
+        if self.reservation != nil { return true }
+        self.lacksDisk = true
+        return self.parts.count - self.fileSize / self.partSize + parts <= Self.memoryParts
     }
 
     /// Adds pages for which space is reserved.
@@ -52,11 +67,18 @@ final class StagedPages: @unchecked Sendable {
     {
         for page in pages {
             try snapshot.append(page, to: &self.rest)
-            guard self.rest.count == self.partSize, let descriptor else { continue }
+            guard self.rest.count == self.partSize else { continue }
             if interruption.isRequested { throw CancellationError() }
-            let offset = self.checksums.count * self.partSize
-            try self.rest.withUnsafeBytes { try SnapshotFiles.write($0, to: descriptor, at: offset, path: self.path) }
-            self.reservation?.use(self.partSize)
+            if let descriptor, let reservation {
+                try self.rest.withUnsafeBytes {
+                    try SnapshotFiles.write($0, to: descriptor, at: self.fileSize, path: self.path)
+                }
+                reservation.use(self.partSize)
+                self.parts.append(.file(offset: self.fileSize))
+                self.fileSize += self.partSize
+            } else {
+                self.parts.append(.memory(self.rest))
+            }
             self.checksums.append(StoredObject.checksum(of: self.rest))
             self.rest.removeAll(keepingCapacity: true)
         }
@@ -64,9 +86,14 @@ final class StagedPages: @unchecked Sendable {
 
     /// - Parameter part: The position of the part, from 0.
     func read(_ part: Int) throws -> [UInt8] {
-        let bytes = [UInt8](unsafeUninitializedCapacity: self.partSize) { memory, count in
-            count = max(0, pread(self.descriptor ?? -1, memory.baseAddress, self.partSize, off_t(part * self.partSize)))
-        }
+        let bytes =
+            switch self.parts[part] {
+            case .memory(let bytes): bytes
+            case .file(let offset):
+                [UInt8](unsafeUninitializedCapacity: self.partSize) { memory, count in
+                    count = max(0, pread(self.descriptor ?? -1, memory.baseAddress, self.partSize, off_t(offset)))
+                }
+            }
         guard StoredObject.checksum(of: bytes) == self.checksums[part] else {
             throw DqliteNodeError(.backup, "cannot read the temporary file \(self.path)")
         }

@@ -25,11 +25,23 @@ public struct DqliteBackupReader: Sendable {
         public var lacksObjects: Bool
     }
 
+    /// A stored state of all databases.
+    public struct Moment: Hashable, Sendable {
+        /// Its place in the order of the moments. See ``DqliteBackupReader/selecting(moment:)``.
+        public var number: UInt64
+        /// The time on the leader's clock. It can be before that of an earlier moment.
+        public var time: DqliteBackupTime
+        /// If the backup was behind before this moment: the time from which it may have lacked changes.
+        public var holeSince: DqliteBackupTime?
+    }
+
     /// The number of files that are open at once.
     private static let groupSize = 128
 
-    private let storage: any DqliteBackupStorage
-    private let history: History
+    let storage: any DqliteBackupStorage
+    let history: History
+    /// The round for calls without a time, unless that is the newest one.
+    private var selected: History.Round?
     package var work = WorkProgress()
     /// The extensions with which restored files are checked.
     package var definitions = LoadedDefinitions.none
@@ -52,7 +64,7 @@ public struct DqliteBackupReader: Sendable {
         self = matches[0]
     }
 
-    private init(_ storage: any DqliteBackupStorage, _ history: History) {
+    init(_ storage: any DqliteBackupStorage, _ history: History) {
         (self.storage, self.history) = (storage, history)
     }
 
@@ -76,6 +88,25 @@ public struct DqliteBackupReader: Sendable {
     /// The stored moments in their order. There is at least one. A moment lasts until the next one.
     public var moments: [DqliteBackupTime] { self.history.moments.map(\.time) }
 
+    /// The same moments, with their numbers.
+    public var timeline: [Moment] {
+        self.history.moments.map { Moment(number: $0.number, time: $0.time, holeSince: self.history.holes[$0.id]) }
+    }
+
+    /// Returns a reader whose calls without a time use this moment instead of the newest one.
+    public func selecting(moment number: UInt64) throws -> DqliteBackupReader {
+        // An expired round can still have the last restorable state of a database.
+        guard let round = self.history.round(numbered: number) else {
+            let numbers = self.history.moments.map(\.number)
+            throw DqliteNodeError(
+                .backup,
+                "the backup has no moment \(number); its numbers reach from \(numbers[0]) to \(numbers.last ?? 0)")
+        }
+        var reader = self
+        reader.selected = round
+        return reader
+    }
+
     /// The pairs of moments between which others were stored, but are missing.
     public var gaps: [(after: DqliteBackupTime, before: DqliteBackupTime)] {
         zip(self.history.moments, self.history.moments.dropFirst()).filter { $0.number + 1 != $1.number }
@@ -85,6 +116,8 @@ public struct DqliteBackupReader: Sendable {
     private var span: String { "\(self.moments[0]) to \(self.moments[self.moments.count - 1])" }
 
     /// Returns the last moment that is not after a time, or the newest one, and its databases.
+    ///
+    /// All methods fail for a time in a hole of the backup, and for one that fits several moments.
     public func databases(at time: DqliteBackupTime? = nil) async throws -> (
         moment: DqliteBackupTime, databases: [Database]
     ) {
@@ -95,7 +128,8 @@ public struct DqliteBackupReader: Sendable {
     /// Restores a database as it was at the last moment that is not after a time, or at the newest one.
     ///
     /// The file appears only when it has matched its digest and has passed SQLite's integrity check, and then replaces
-    /// an older one. If an object is missing or damaged, the error names the last good time.
+    /// an older database. It cannot be in a data directory. If an object is missing or damaged, the error names the
+    /// last good time.
     ///
     /// - Returns: The moment, and the database in it.
     @discardableResult
@@ -109,6 +143,7 @@ public struct DqliteBackupReader: Sendable {
                 "the database \(database.debugDescription) was empty or did not exist at \(round.time); if it was "
                     + "deleted, choose an earlier time")
         }
+        try await DqliteNode.blocking { try PartialFile.checkIsOutsideOfData(path) }
         if let failure = try await self.restore([entry], path: { _ in path }).first {
             throw try await self.error(failure.1, at: round, for: database)
         }
@@ -125,6 +160,7 @@ public struct DqliteBackupReader: Sendable {
     ) {
         let (round, content) = try await self.round(at: time, for: nil)
         try await DqliteNode.blocking {
+            try PartialFile.checkIsOutsideOfData(folder + "/")
             if try !SnapshotFiles.exists(folder) { try SnapshotFiles.makeDirectory(folder) }
             guard try !SnapshotFiles.textNames(in: folder).contains(where: { $0 != "lost+found" }) else {
                 throw DqliteNodeError(.backup, "\(folder) is not empty; choose another folder")
@@ -176,9 +212,7 @@ public struct DqliteBackupReader: Sendable {
 
     private func round(at time: DqliteBackupTime?, for database: String?) async throws -> (History.Round, BackupObject)
     {
-        guard let round = time.map(self.history.moment) ?? self.history.moments.last else {
-            throw DqliteNodeError(.backup, "the backup has no moment that early; it reaches from \(self.span)")
-        }
+        let round = try self.moment(at: time)
         // The wanted moment may be the missing one.
         if let time, time > round.time, round != self.history.rounds.last,
             self.history.round(numbered: round.number + 1) == nil
@@ -193,13 +227,36 @@ public struct DqliteBackupReader: Sendable {
         }
     }
 
+    private func moment(at time: DqliteBackupTime?) throws -> History.Round {
+        guard let time else { return self.selected ?? self.history.rounds[self.history.rounds.count - 1] }
+        func choice(_ problem: String, _ rounds: [History.Round]) -> DqliteNodeError {
+            let list = rounds.prefix(10).map { "\($0.number) (\($0.time))" }.joined(separator: ", ")
+            return DqliteNodeError(.backup, "\(problem); choose a moment by its number (--moment): \(list)")
+        }
+        let rounds = self.history.moments(at: time)
+        guard let round = rounds.first else {
+            throw DqliteNodeError(.backup, "the backup has no moment that early; it reaches from \(self.span)")
+        }
+        guard rounds.count == 1 else {
+            throw choice("\(rounds.count) moments fit \(time), because the clocks of the leaders differed", rounds)
+        }
+        if let next = self.history.round(numbered: round.number + 1), let since = self.history.holes[next.id],
+            time > max(since, round.time)
+        {
+            throw choice("the backup was behind from \(since) on, so it lacks the state at \(time)", [round, next])
+        }
+        return round
+    }
+
     /// Returns the error for a failure, with the last earlier moment whose objects are intact.
     private func error(
         _ failure: Assembly.Failure, at round: History.Round, shown: DqliteBackupTime? = nil, for database: String?
     ) async throws -> DqliteNodeError {
         self.work.report("Looking for the last good time")
         var (end, advice) = (min(failure.since, round.number + 1), "no earlier moment can be restored")
-        while let candidate = self.history.moments.last(where: { $0.number < end }) {
+        // The round before a database became incomplete is kept even if it has expired.
+        let rounds = self.history.rounds.filter { $0.number >= self.history.oldest || $0.number + 1 == failure.since }
+        while let candidate = rounds.last(where: { $0.number < end }) {
             end = candidate.number
             let content: BackupObject
             do {
@@ -212,7 +269,10 @@ public struct DqliteBackupReader: Sendable {
             let targets = entries.map { Assembly.Target($0, file: nil) }
             try await Assembly(storage: self.storage, history: self.history, targets: targets).run()
             guard let since = targets.compactMap(\.failure?.since).min() else {
-                advice = "the last good time is \(candidate.time)"
+                advice =
+                    self.history.moments(at: candidate.time) == [candidate]
+                    ? "the last good time is \(candidate.time)"
+                    : "the last good moment is from \(candidate.time); choose it with --moment \(candidate.number)"
                 break
             }
             end = min(end, since)

@@ -1,0 +1,76 @@
+import DqliteProtocol
+
+extension DqliteBackupReader {
+    /// Reads every object that a moment needs, and puts the databases of the newest moment together. Writes nothing.
+    ///
+    /// - Returns: The reasons why moments or databases cannot be restored, or none if the backup is intact.
+    public func check() async throws -> [String] { try await self.check(attempts: 3) }
+
+    private func check(attempts: Int) async throws -> [String] {
+        let problems = try await self.checkObjects() + self.checkNewestMoment()
+        guard !problems.isEmpty, attempts > 1 else { return problems }
+        // A leader may have deleted expired objects since the listing.
+        var current = Self(self.storage, try await self.storage.history(of: self.history.cluster))
+        guard current.history.oldest > self.history.oldest else { return problems }
+        current.work = self.work
+        return try await current.check(attempts: attempts - 1)
+    }
+
+    private func checkObjects() async throws -> [String] {
+        let history = self.history
+        var (problems, bases, first) = ([String](), Set<History.ID>(), history.moments.first?.number ?? 0)
+        // The oldest objects come first, because they expire next.
+        for round in history.moments {
+            self.work.report("Checking moment \(round.number)")
+            let content = try await self.read(history.name(of: round), id: round.id, &problems)
+            for entry in content?.databases ?? [] where entry.incompleteSince == 0 {
+                while entry.changesSince != 0, first > entry.changesSince {
+                    first -= 1
+                    if let round = history.round(numbered: first) {
+                        _ = try await self.read(history.name(of: round), id: round.id, &problems)
+                    } else {
+                        problems.append("round \(first) is missing")
+                    }
+                }
+                guard let id = entry.fullCopy.id, bases.insert(id).inserted else { continue }
+                if let parts = history.bases[id] {
+                    _ = try await self.read(history.name(ofBase: id, parts: parts), id: id, &problems)
+                } else {
+                    problems.append("\(history.name(ofMissing: id, in: "bases")) is missing")
+                }
+            }
+        }
+        return problems + self.gaps.map { "the moments after \($0.after) and before \($0.before) are missing" }
+    }
+
+    /// Verifies an object and its parts. Returns `nil` if the object itself is of no use.
+    private func read(_ name: String, id: History.ID, _ problems: inout [String]) async throws -> BackupObject? {
+        var content: BackupObject?
+        do {
+            let object = try await self.storage.object(name, id: id).content
+            content = object
+            for part in object.partChecksums.indices { _ = try await self.storage.part(part, of: name, object) }
+        } catch let error as UnusableObject {
+            problems.append(error.description)
+        }
+        return content
+    }
+
+    private func checkNewestMoment() async throws -> [String] {
+        guard let round = self.history.moments.last else { return [] }
+        self.work.report("Checking the newest databases")
+        let databases: [BackupEntry]
+        do {
+            databases = try await self.storage.object(self.history.name(of: round), id: round.id).content.databases
+        } catch is UnusableObject {
+            return ["the newest moment cannot be restored"]
+        }
+        let targets = databases.map { Assembly.Target($0, file: nil) }
+        try await Assembly(storage: self.storage, history: self.history, targets: targets).run()
+        return targets.compactMap { target in
+            target.failure.map {
+                "the newest moment cannot restore \(target.entry.name.debugDescription): \($0.reason)"
+            }
+        }
+    }
+}
