@@ -251,8 +251,10 @@ final class CrashTrial {
         }
         guard let ticket = work.ticket else { return }
         var outcome = work.isRolledBack ? Outcome.dropped : .acknowledged
-        if let error {
-            if error.outcome == .committed { self.result.problems.append("ticket \(ticket): \(error)") }
+        // A crash can stop a request just as its commit is applied. That outcome binds like an acknowledgment.
+        if let error, error.outcome == .committed {
+            if work.isRolledBack { self.result.problems.append("ticket \(ticket): \(error)") }
+        } else if let error {
             outcome = error.outcome == .notCommitted || work.isRolledBack ? .dropped : .unknown
         }
         self.outcomes[ticket] = (outcome, client.client.database)
