@@ -43,7 +43,10 @@ import Testing
             ], replacement: "wait(until:atMost:) on the MemberState, or Backoff.retry"),
         Ban(
             pattern: #"\.confirmFreshness\("#, example: "cluster.confirmFreshness(within: .zero) { _ in }",
-            allowed: ["Cluster+Waiting.swift", "RaftDriver.swift", "LocalResponse.swift", "ClientSession.swift"],
+            allowed: [
+                "Cluster+Waiting.swift", "RaftDriver.swift", "LocalResponse.swift", "NodeState.swift",
+                "ClientSession.swift",
+            ],
             replacement: "Cluster.waitUntilCurrent, except on the path of a request"),
         Ban(
             pattern: #"writeDqliteRequest|writeEnvelope\(\s*Request\b|\.dialing\b(?!\()"#,

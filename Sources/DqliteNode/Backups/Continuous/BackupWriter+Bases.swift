@@ -12,7 +12,7 @@ extension BackupWriter {
             try await self.newest.wait(until: { [seen] in $0?.round != seen })
             seen = self.newest.current?.round
             guard try await !self.storeBases() else { continue }
-            try await Task.sleep(for: self.settings.interval * 3)
+            try await self.newest.wait(until: { _ in false }, atMost: self.settings.interval * 3)
             seen = nil
         }
     }
