@@ -153,7 +153,11 @@ struct NodeWithClients: AsyncParsableCommand {
 
         func run() async throws {
             // If the node cannot start, this task is canceled, and the process must end.
-            while self.node.status == nil { try await Task.sleep(for: .milliseconds(10)) }
+            while self.node.status == nil {
+                // The node is asked to stop only after this service has.
+                if Task.isShuttingDownGracefully { return }
+                try await Task.sleep(for: .milliseconds(10))
+            }
             printLine("READY with \(self.clients.count) clients")
             await withTaskCancellationOrGracefulShutdownHandler {
                 await withTaskGroup(of: Void.self) { group in
