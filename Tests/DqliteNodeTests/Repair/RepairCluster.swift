@@ -119,12 +119,12 @@ struct RepairCluster {
         }
     }
 
-    /// Changes what row 1500 owes in a database file, without replacing the file.
-    static func changeValue(in path: String, to amount: Int = 900) throws {
+    /// Changes what a row owes in a database file, without replacing the file.
+    static func changeValue(in path: String, row: Int = 1500, to amount: Int = 900) throws {
         let content = try Data(contentsOf: URL(filePath: path))
         let file = try FileHandle(forWritingTo: URL(filePath: path))
-        try file.seek(toOffset: UInt64(try #require(content.firstRange(of: Data("1500 owes 100".utf8))).lowerBound))
-        try file.write(contentsOf: Data("1500 owes \(amount)".utf8))
+        try file.seek(toOffset: UInt64(try #require(content.firstRange(of: Data("\(row) owes 100".utf8))).lowerBound))
+        try file.write(contentsOf: Data("\(row) owes \(amount)".utf8))
         try file.close()
     }
 

@@ -160,17 +160,22 @@ import Testing
         }
     }
 
-    @Test(arguments: RepairCluster.versions)
-    func copyThatDiffersAtTheUpgradeIsKept(version: ClusterVersion) async throws {
+    @Test(arguments: zip(RepairCluster.versions + [.newest], [false, false, true]))
+    func copyThatDiffersAtTheUpgradeIsKept(version: ClusterVersion, startsLate: Bool) async throws {
         try await RepairCluster.with(version: version) { cluster in
             try await cluster.stop(1, 2, 3)
-            try RepairCluster.changeValue(in: cluster.directory(3) + "/databases/test")
+            // If another node leads, its write can replace the page of row 1500 before any comparison.
+            for row in [1200, 1500] {
+                try RepairCluster.changeValue(in: cluster.directory(3) + "/databases/test", row: row)
+            }
             for id: UInt64 in 1...3 { try cluster.forgetDigests(of: id) }
-            // Node 3 is the quickest to start an election, so the write usually goes to it.
-            for id: UInt64 in 1...3 {
+            // Node 3 is the quickest to start an election, so the write usually goes to it, unless it starts late.
+            func start(_ id: UInt64) async throws {
                 try await cluster.nodes.start(id) { $0.consensus.electionTimeout = .milliseconds(id == 3 ? 400 : 800) }
             }
+            for id: UInt64 in startsLate ? [1, 2] : [1, 2, 3] { try await start(id) }
             try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1501")
+            if startsLate { try await start(3) }
             let sql = "SELECT substr(v, 1, 13) FROM t WHERE id = 1500"
             let value = try await cluster.client.value(DqliteQuery(unsafeSQL: sql), as: String.self)
             try #require(value == "1500 owes 100")
@@ -179,7 +184,10 @@ import Testing
             #expect(cluster.logged("A database differs from most").first?.contains("3/databases/test") == true)
             let names = try FileManager.default.contentsOfDirectory(atPath: cluster.directory(3))
             let kept = cluster.directory(3) + "/" + (try #require(names.first { $0.hasPrefix("differing-") }))
-            #expect(try PlainSQLite.rows(in: kept + "/databases/test", sql) == ["1500 owes 900"])
+            #expect(
+                try PlainSQLite.rows(in: kept + "/databases/test", sql.replacing("1500", with: "1200")) == [
+                    "1200 owes 900"
+                ])
         }
     }
 
