@@ -142,7 +142,7 @@ void   dqlite__backup_entry__free_unpacked
   assert(message->base.descriptor == &dqlite__backup_entry__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__backup_object__field_descriptors[7] =
+static const ProtobufCFieldDescriptor dqlite__backup_object__field_descriptors[8] =
 {
   {
     "cluster_number",
@@ -228,12 +228,25 @@ static const ProtobufCFieldDescriptor dqlite__backup_object__field_descriptors[7
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "list_checksum",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__BackupObject, list_checksum),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__backup_object__field_indices_by_name[] = {
   0,   /* field[0] = cluster_number */
   4,   /* field[4] = databases */
   6,   /* field[6] = entry_checksum */
   1,   /* field[1] = link */
+  7,   /* field[7] = list_checksum */
   5,   /* field[5] = next_base */
   2,   /* field[2] = pages_per_part */
   3,   /* field[3] = part_checksums */
@@ -241,7 +254,7 @@ static const unsigned dqlite__backup_object__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__backup_object__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 0, 8 }
 };
 const ProtobufCMessageDescriptor dqlite__backup_object__descriptor =
 {
@@ -251,7 +264,7 @@ const ProtobufCMessageDescriptor dqlite__backup_object__descriptor =
   "Dqlite__BackupObject",
   "dqlite",
   sizeof(Dqlite__BackupObject),
-  7,
+  8,
   dqlite__backup_object__field_descriptors,
   dqlite__backup_object__field_indices_by_name,
   1,  dqlite__backup_object__number_ranges,

@@ -53,6 +53,8 @@ public nonisolated struct Dqlite_BackupObject: Sendable {
 
   public var entryChecksum: UInt32 = 0
 
+  public var listChecksum: UInt32 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -172,7 +174,7 @@ fileprivate nonisolated let _protobuf_package = "dqlite"
 
 nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".BackupObject"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_number\0\u{1}link\0\u{3}pages_per_part\0\u{3}part_checksums\0\u{1}databases\0\u{3}next_base\0\u{3}entry_checksum\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_number\0\u{1}link\0\u{3}pages_per_part\0\u{3}part_checksums\0\u{1}databases\0\u{3}next_base\0\u{3}entry_checksum\0\u{3}list_checksum\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -187,6 +189,7 @@ nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf.
       case 5: try { try decoder.decodeRepeatedMessageField(value: &self.databases) }()
       case 6: try { try decoder.decodeSingularMessageField(value: &self._nextBase) }()
       case 7: try { try decoder.decodeSingularUInt32Field(value: &self.entryChecksum) }()
+      case 8: try { try decoder.decodeSingularUInt32Field(value: &self.listChecksum) }()
       default: break
       }
     }
@@ -218,6 +221,9 @@ nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf.
     if self.entryChecksum != 0 {
       try visitor.visitSingularUInt32Field(value: self.entryChecksum, fieldNumber: 7)
     }
+    if self.listChecksum != 0 {
+      try visitor.visitSingularUInt32Field(value: self.listChecksum, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -229,6 +235,7 @@ nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.databases != rhs.databases {return false}
     if lhs._nextBase != rhs._nextBase {return false}
     if lhs.entryChecksum != rhs.entryChecksum {return false}
+    if lhs.listChecksum != rhs.listChecksum {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

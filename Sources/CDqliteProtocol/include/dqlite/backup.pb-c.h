@@ -61,10 +61,14 @@ struct  Dqlite__BackupObject
    * For a round: the CRC-32C of the data of the log entry at its index, or zero if it is not known.
    */
   uint32_t entry_checksum;
+  /*
+   * The CRC-32C of this message without this field, or zero. With it, a reader can skip the pages of other databases.
+   */
+  uint32_t list_checksum;
 };
 #define DQLITE__BACKUP_OBJECT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__backup_object__descriptor) \
-    , 0, NULL, 0, 0,NULL, 0,NULL, NULL, 0 }
+    , 0, NULL, 0, 0,NULL, 0,NULL, NULL, 0, 0 }
 
 
 /*

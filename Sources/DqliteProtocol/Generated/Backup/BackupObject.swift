@@ -20,6 +20,9 @@ public import DqliteWire
     public var nextBase: BackupLink
     /// For a round: the CRC-32C of the data of the log entry at its index, or zero if it is not known.
     public var entryChecksum: UInt32
+    /// The CRC-32C of this message without this field, or zero. With it, a reader can skip the pages of other
+    /// databases.
+    public var listChecksum: UInt32 = 0
 
     @inlinable
     public init(
@@ -62,6 +65,7 @@ extension BackupObject: ProtobufMessage {
         for element in self.databases { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         size &+= 1 &+ lengthDelimitedSize(self.nextBase.protobufEncodedSize)
         if self.entryChecksum != 0 { size &+= 1 &+ varintSize(UInt64(self.entryChecksum)) }
+        if self.listChecksum != 0 { size &+= 1 &+ varintSize(UInt64(self.listChecksum)) }
         return size
     }
 
@@ -79,6 +83,7 @@ extension BackupObject: ProtobufMessage {
         for element in self.databases { writer.message(element, key: ProtobufKey.databases) }
         writer.message(self.nextBase, key: ProtobufKey.nextBase)
         if self.entryChecksum != 0 { writer.varint(UInt64(self.entryChecksum), key: ProtobufKey.entryChecksum) }
+        if self.listChecksum != 0 { writer.varint(UInt64(self.listChecksum), key: ProtobufKey.listChecksum) }
     }
 
     @inlinable
@@ -99,6 +104,7 @@ extension BackupObject: ProtobufMessage {
                 self.databases.append(try reader.nestedMessage())
             case ProtobufKey.nextBase: self.nextBase = try reader.nestedMessage(after: self.nextBase)
             case ProtobufKey.entryChecksum: self.entryChecksum = UInt32(truncatingIfNeeded: try reader.varint())
+            case ProtobufKey.listChecksum: self.listChecksum = UInt32(truncatingIfNeeded: try reader.varint())
             default: try reader.skip(key)
             }
         }
@@ -115,5 +121,6 @@ extension BackupObject {
         @inlinable public static var databases: UInt32 { 42 }
         @inlinable public static var nextBase: UInt32 { 50 }
         @inlinable public static var entryChecksum: UInt32 { 56 }
+        @inlinable public static var listChecksum: UInt32 { 64 }
     }
 }
