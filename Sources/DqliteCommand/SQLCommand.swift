@@ -37,6 +37,9 @@ struct SQLCommand: AsyncParsableCommand {
     @Flag(help: "Print CSV without the apostrophe that keeps a spreadsheet from running text as a formula.")
     var raw = false
 
+    @Flag(help: "Print all text of CSV in quotes, so that a spreadsheet can tell it from numbers and dates.")
+    var quoteText = false
+
     @Flag(
         help: """
             Commit an open transaction after each 512 KiB of statements, and begin another one. Use this to import \
@@ -51,7 +54,7 @@ struct SQLCommand: AsyncParsableCommand {
         let isTerminal = Terminal.isOutput
         return CellFormatter(
             format: self.format ?? (isTerminal ? .table : .tsv), isRaw: self.raw, isTerminal: isTerminal,
-            showsHeader: !self.noHeader)
+            quotesText: self.quoteText, showsHeader: !self.noHeader)
     }
 
     func validate() throws {

@@ -70,6 +70,17 @@ struct CSVImportTests {
         }
     }
 
+    @Test func parentInTheSameTableMayComeLater() async throws {
+        let rows = "id,parent\n" + (1...2500).map { "\($0),2500\n" }.joined()
+        try await Node.with { node in
+            _ = try await node.sql("CREATE TABLE t (id INTEGER PRIMARY KEY, parent REFERENCES T)")
+            let orphan = try await node.sql(".import \(try node.file("t.csv", rows + "0,9999\n")) t")
+            #expect(orphan.status == 1 && orphan.errors.contains("FOREIGN KEY"), "\(orphan)")
+            let whole = try await node.sql(".import \(try node.file("t.csv", rows)) t\nSELECT count(*) n FROM t")
+            #expect(whole == Node.Ended(output: "n\n2500\n"))
+        }
+    }
+
     @Test func errorNamesTheLineAndImportsNothing() async throws {
         // The rows fill several statements and several reads of the file. Each has two lines.
         let many = "a,b\n" + (1...2500).map { "\($0),\"\(String(repeating: "é", count: 60))\r\n\"\r\n" }.joined()

@@ -148,6 +148,8 @@ struct ScriptTests {
                 """
             #expect(try await node.sql(script) == Node.Ended(output: expected))
             #expect(try await node.sql("--format", "csv", "--raw", "SELECT '=1' a") == Node.Ended(output: "a\n=1\n"))
+            let quoted = try await node.sql("--format", "csv", "--quote-text", "SELECT '007' a, 7 b, NULL c")
+            #expect(quoted == Node.Ended(output: "\"a\",\"b\",\"c\"\n\"007\",7,\n"))
 
             let text = "SELECT char(1, 10, 34, 92, 127, 155, 8232, 128512) a"
             let json = try await node.sql("--format", "json", text).output

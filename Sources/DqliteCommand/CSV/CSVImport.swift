@@ -57,6 +57,7 @@ struct CSVImport {
             var misfits = CSVMisfits()
             let count = try await session.atomically(writes: true) { () async throws(ScriptFailure) -> Int in
                 let layout = try await self.layout(for: first, in: session)
+                try await self.allowLaterParents(in: session)
                 var (rows, count) = (Array(first.dropFirst(layout.hasHeader ? 1 : 0)), 0)
                 repeat {
                     for row in rows {
@@ -95,6 +96,13 @@ struct CSVImport {
             DqliteQuery(unsafeSQL: "CREATE TABLE \(SQLLiteral.name(self.table)) (\(definitions))"),
             at: "line \(rows[0].line)")
         return layout
+    }
+
+    /// If the rows of the table refer to each other, their order must not matter, so the commit checks the keys.
+    private func allowLaterParents(in session: ShellSession) async throws(ScriptFailure) {
+        let keys = try await session.texts(
+            "SELECT id FROM pragma_foreign_key_list(\(self.table)) WHERE \"table\" = \(self.table) COLLATE NOCASE")
+        if !keys.isEmpty { try await session.execute("PRAGMA defer_foreign_keys = ON") }
     }
 
     private func insert(_ rows: ArraySlice<CSVRow>, layout: CSVLayout, in session: ShellSession)

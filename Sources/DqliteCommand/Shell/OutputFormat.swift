@@ -22,6 +22,8 @@ struct CellFormatter {
     /// Whether CSV keeps text that a spreadsheet would run as a formula, and bytes that are not UTF-8.
     let isRaw: Bool
     let isTerminal: Bool
+    /// Whether CSV has quotes around all text.
+    var quotesText = false
     var showsHeader = true
     /// Whether the duration of a statement follows its result.
     var showsTime = false
@@ -82,7 +84,9 @@ struct CellFormatter {
             var text = self.isRaw && !self.isTerminal ? bytes : self.printable(bytes)
             if !self.isRaw, Self.mayBeFormula(text) { text.insert(UInt8(ascii: "'"), at: 0) }
             // Quotes distinguish empty text from NULL. Some spreadsheets also split cells at semicolons and tabs.
-            guard text.isEmpty || text.contains(where: { "\",;\t\r\n".utf8.contains($0) || $0 == self.separator })
+            guard
+                self.quotesText || text.isEmpty
+                    || text.contains(where: { "\",;\t\r\n".utf8.contains($0) || $0 == self.separator })
             else { return text }
             let quote = UInt8(ascii: "\"")
             return [quote] + text.replacing([quote], with: [quote, quote]) + [quote]
