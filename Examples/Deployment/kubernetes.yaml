@@ -64,6 +64,9 @@ spec:
             - { name: DQLITE_MEMBER_COUNT, value: "3" }
             - { name: DQLITE_DATA, value: "/var/lib/dqlite/data" }
             - { name: DQLITE_BACKUP_DIR, value: "/var/backups/dqlite" }
+            - { name: DQLITE_BACKUP_TO, value: "s3://my-bucket/dqlite" }
+            - { name: DQLITE_S3_REGION, value: "eu-central-1" }
+            - { name: DQLITE_S3_KEYS_FILE, value: "/etc/dqlite-s3/keys" }
             - { name: DQLITE_TLS_CERTIFICATE, value: "/etc/dqlite/tls.crt" }
             - { name: DQLITE_TLS_KEY, value: "/etc/dqlite/tls.key" }
             - { name: DQLITE_TLS_CA, value: "/etc/dqlite/ca.crt" }
@@ -90,7 +93,9 @@ spec:
             - { name: data, mountPath: /var/lib/dqlite }
             - { name: backups, mountPath: /var/backups/dqlite }
             - { name: tls, mountPath: /etc/dqlite, readOnly: true }
+            - { name: s3, mountPath: /etc/dqlite-s3, readOnly: true }
       volumes:
+        - { name: s3, secret: { secretName: dqlite-s3, defaultMode: 0440 } }
         - { name: tls, secret: { secretName: dqlite, defaultMode: 0440 } }
   volumeClaimTemplates:
     - metadata:

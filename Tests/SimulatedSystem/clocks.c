@@ -28,7 +28,7 @@ instant duration_of(const struct timespec *time) {
     return earlier(time->tv_sec, NEVER / SECOND / 2) * SECOND + time->tv_nsec;
 }
 
-// Returns how far the monotonic clocks of this machine are ahead. The time of day is right on all machines.
+// Returns how far the monotonic clocks of this machine are ahead.
 EXPORT instant simulated_clock_error(void) {
     const struct machine *machine = &world->machines[self->machine];
     return machine->clock_offset + (instant)((__int128)world->now * machine->drift / million);
@@ -37,6 +37,15 @@ EXPORT instant simulated_clock_error(void) {
 EXPORT void simulated_set_clock(int machine, instant offset, int64_t drift) {
     world->machines[machine].clock_offset = offset;
     world->machines[machine].drift = drift;
+}
+
+EXPORT void simulated_set_time_of_day(int machine, instant offset) {
+    world->machines[machine].day_offset = offset;
+}
+
+// Returns what this machine takes for the time of day at the time 0.
+static instant own_epoch(void) {
+    return epoch + world->machines[self->machine].day_offset;
 }
 
 instant instant_after(instant duration) {
@@ -48,7 +57,7 @@ instant instant_after(instant duration) {
 
 instant instant_of(const struct timespec *time) {
     instant value = duration_of(time);
-    return value >= epoch ? value - epoch : instant_after(value - world->now - simulated_clock_error());
+    return value >= epoch / 2 ? value - own_epoch() : instant_after(value - world->now - simulated_clock_error());
 }
 
 EXPORT int clock_gettime(clockid_t clock, struct timespec *time) {
@@ -56,8 +65,8 @@ EXPORT int clock_gettime(clockid_t clock, struct timespec *time) {
     preempt(100);
     // Work takes time, so that a loop which watches the clock ends.
     world->now += MICROSECOND / 2;
-    instant now =
-        world->now + (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE ? epoch : simulated_clock_error());
+    bool is_day = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE;
+    instant now = world->now + (is_day ? own_epoch() : simulated_clock_error());
     *time = (struct timespec){now / SECOND, now % SECOND};
     return 0;
 }

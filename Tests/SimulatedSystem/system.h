@@ -53,6 +53,8 @@ struct machine {
     // How far the monotonic clocks were ahead at the time 0, and how many microseconds they gain in a second.
     instant clock_offset;
     int64_t drift;
+    // How far the time of day is ahead.
+    instant day_offset;
 };
 
 struct thread {

@@ -123,9 +123,9 @@ struct NodeWithClients: AsyncParsableCommand {
         if let simulation = settings.simulation {
             var configuration = DqliteConfiguration.file(simulation.file)
             configuration.node.smallLogSize = simulation.logSize
-            let site = simulation.file.prefix(upTo: simulation.file.lastIndex(of: "/")!) + "/site/backup"
             configuration.node.continuousBackup.storage = FlakyStorage(
-                String(site), seed: settings.seed &+ UInt64(settings.node << 16 + settings.start))
+                in: String(simulation.file.prefix(upTo: simulation.file.lastIndex(of: "/")!)),
+                seed: settings.seed &+ UInt64(settings.node << 16 + settings.start))
             configuration.node.continuousBackup.sizes = .small
             configuration.node.functions = [
                 DqliteFunction("remainder", isDeterministic: true) { (id: Int64) in TenantDefinitions.remainder(id) }

@@ -107,6 +107,8 @@ struct ClusterSurvey: Sendable {
         }
         (backup.lag, backup.isBehind) = (.milliseconds(report.lagMilliseconds), report.behind)
         if report.storedMilliseconds > 0 { backup.storedMilliseconds = report.storedMilliseconds }
+        // Without a stored moment, the leader counts only from its election.
+        if report.storedMilliseconds == 0, report.behind { backup.lag = nil }
         if !report.error.isEmpty { backup.error = report.error }
         return backup
     }

@@ -39,9 +39,21 @@ struct SessionCommand: ParsableCommand {
 }
 
 extension DqliteSessionList {
+    /// Names the sessions that have kept other writers out for some seconds.
+    var stallNotes: [String] {
+        self.sessions.compactMap { holder in
+            guard holder.holdsWriteLock, let age = holder.lockAge, age >= .seconds(3) else { return nil }
+            return "The session \(holder.id) has held the write lock of \(holder.database) for \(Session.time(age)); "
+                + "see \"dqlite session list\"."
+        }
+    }
+
     fileprivate var text: String {
         let header = ["ID", "MEMBER", "CLIENT", "DATABASE", "AGE", "STATE", "WRITE LOCK", "STATEMENT"]
-        let table = self.sessions.isEmpty ? "" : Terminal.table(header, self.sessions.map(\.cells))
+        let rows = self.sessions.map(\.cells)
+        let table =
+            rows.isEmpty
+            ? "" : Terminal.isOutput ? Terminal.narrowTables(header, rows, key: 0) : Terminal.table(header, rows)
         var notes = self.members.compactMap { member in
             member.problem.map { "The sessions of \(member.address) are missing: \($0)." }
                 ?? (member.omitted > 0 ? "\(member.address) has \(member.omitted) more sessions." : nil)
@@ -68,7 +80,7 @@ extension DqliteSessionList.Session {
     }
 
     /// Returns a time in the form of the settings, such as `12s`.
-    private static func time(_ duration: Duration) -> String {
+    fileprivate static func time(_ duration: Duration) -> String {
         let units: [(Duration, String)] = [(.seconds(3600), "h"), (.seconds(60), "min"), (.seconds(1), "s")]
         let (unit, name) = units.first { duration >= $0.0 * 2 } ?? (.milliseconds(1), "ms")
         return "\(Int(duration / unit))\(name)"

@@ -21,9 +21,9 @@ struct StatusCommand: AsyncParsableCommand {
     func run() async throws {
         guard self.watch else {
             do {
-                let status = try await self.cluster.withCluster { try await $0.status() }
+                let (status, text) = try await self.report(on: self.cluster)
                 // The exit status must not depend on whether the reader stops early.
-                do { try show(self.text(status)) } catch is ExitCode {}
+                do { try show(text) } catch is ExitCode {}
                 if status.isHealthy { return }
             } catch let refusal as Refusal where self.format == .json {
                 try show(jsonLine(StatusJSON(failure: refusal.description)))
@@ -34,8 +34,8 @@ struct StatusCommand: AsyncParsableCommand {
         while true {
             var text: String
             do {
-                let status = try await options.withCluster { try await $0.status() }
-                text = try self.text(status)
+                let status: DqliteClusterStatus
+                (status, text) = try await self.report(on: options)
                 // The nodes on the command line may be the next ones to fail.
                 options.members = self.cluster.members + status.members.compactMap { Addresses(argument: $0.address) }
             } catch let refusal as Refusal {
@@ -47,7 +47,12 @@ struct StatusCommand: AsyncParsableCommand {
         }
     }
 
-    private func text(_ status: DqliteClusterStatus) throws -> String {
-        self.format == .json ? try jsonLine(StatusJSON(status)) : status.text(isTerminal: Terminal.isOutput)
+    private func report(on options: ClusterOptions) async throws -> (DqliteClusterStatus, text: String) {
+        let status = try await options.withCluster { try await $0.status() }
+        if self.format == .json { return (status, try jsonLine(StatusJSON(status))) }
+        // A silent member would delay the status again, and not every client may list the sessions.
+        let responds = status.members.allSatisfy { $0.health == .healthy }
+        let sessions = responds ? try? await options.withCluster { try await $0.sessions() } : nil
+        return (status, status.text(notes: sessions?.stallNotes ?? [], isTerminal: Terminal.isOutput))
     }
 }

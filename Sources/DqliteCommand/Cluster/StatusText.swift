@@ -13,7 +13,7 @@ extension DqliteClusterStatus {
 
     /// - Parameter isTerminal: Whether the text must fit the screen. Scripts need each member and each sentence in one
     ///   line.
-    func text(isTerminal: Bool) -> String {
+    func text(notes: [String], isTerminal: Bool) -> String {
         let hasBackups = self.members.contains { $0.backupAge != nil }
         let header =
             ["ID", "ADDRESS", "ROLE", "HEALTH", "LAG", "CONTACT", "VERSION", "DISK FREE"]
@@ -28,7 +28,7 @@ extension DqliteClusterStatus {
         var text = (isTerminal ? Terminal.narrowTables(header, rows, key: 1) : Terminal.table(header, rows)) + "\n"
         if !self.databases.isEmpty { text += Self.table(of: self.largestDatabases, isTerminal: isTerminal) + "\n" }
         let names = isTerminal && !self.databases.isEmpty ? [] : ["Databases: \(self.databaseNames)"]
-        let lines = (self.memberNotes + self.backupNotes + names + [self.summary]).map(Terminal.safe)
+        let lines = (self.memberNotes + self.backupNotes + notes + names + [self.summary]).map(Terminal.safe)
         return text + lines.flatMap { isTerminal ? Terminal.wrapped($0) : [$0] }.map { $0 + "\n" }.joined()
     }
 
@@ -81,10 +81,10 @@ extension DqliteClusterStatus {
         if let stored = backup.storedMilliseconds {
             state +=
                 ", stored up to " + Date(timeIntervalSince1970: Double(min(stored / 1000, 1 << 37))).ISO8601Format()
-        } else if backup.lag != nil {
+        } else if backup.lag != nil || backup.isBehind {
             state += ", no stored moment is known"
         }
-        if let lag = backup.lag { state += ", lag \(Self.length(lag))" }
+        if let lag = backup.lag.map(Self.length) ?? (backup.isBehind ? "unknown" : nil) { state += ", lag \(lag)" }
         if let error = backup.error {
             return [state, "The continuous backup \(backup.isBehind ? "is behind" : "has a problem"): \(error)."]
         }

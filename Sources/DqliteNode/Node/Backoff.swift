@@ -15,4 +15,22 @@ struct Backoff: Sendable {
             pause = self.pause(after: pause)
         }
     }
+
+    /// Repeats a request to a storage for about 8 seconds, so that a brief outage does not end longer work.
+    static func outlast<Value>(
+        where isBrief: (any Error) -> Bool = { _ in true }, _ request: () async throws -> Value
+    ) async throws -> Value {
+        var (value, attempts): (Value?, Int) = (nil, 0)
+        try await Self(first: .milliseconds(250), longest: .seconds(4)).retry {
+            attempts += 1
+            do {
+                value = try await request()
+                return true
+            } catch {
+                guard attempts < 6, isBrief(error) else { throw error }
+                return false
+            }
+        }
+        return value!
+    }
 }

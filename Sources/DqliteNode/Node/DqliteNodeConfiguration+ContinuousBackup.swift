@@ -55,15 +55,16 @@ extension DqliteNodeConfiguration {
             public var customMirror: Mirror { Mirror(self, children: []) }
         }
 
-        /// The URL of the server, such as `https://s3.example.com` (`AWS_ENDPOINT_URL`). The bucket is the first part
-        /// of the path, unless the host contains `{bucket}`. Without a URL, the server is that of AWS in ``region``.
+        /// The URL of the server, such as `https://s3.example.com` (`AWS_ENDPOINT_URL`). The bucket follows the
+        /// path, unless the URL contains `{bucket}`. Without a URL, the server is that of AWS in ``region``.
         public var endpoint: String?
         /// The region of the bucket (`AWS_REGION`). With an ``endpoint``, the default is `us-east-1`.
         public var region: String?
         /// A PEM file with the authorities of the server's certificate (`AWS_CA_BUNDLE`), instead of the system's.
         public var ca: String?
-        /// A file in the format of `~/.aws/credentials`, which is read for each request. Without it and without
-        /// ``keys``, they come from `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, and `AWS_SESSION_TOKEN`.
+        /// A file in the format of `~/.aws/credentials`, which is read for each request. `AWS_PROFILE` chooses one of
+        /// its profiles. Without it and without ``keys``, they come from `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`,
+        /// and `AWS_SESSION_TOKEN`.
         public var keysFile: String?
         /// Returns the keys for each request, such as temporary ones that it renews.
         public var keys: (@Sendable () async throws -> Keys)?

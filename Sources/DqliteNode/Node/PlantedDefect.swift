@@ -18,6 +18,8 @@
         case hidesLostSession, deniesStatementThatRan, provesOnlySomeErrors, reservesOnlyWhenApplied
         /// A node in repair forgets to which cluster its old files belong (rule 45).
         case formsDuringRepair
+        /// These break rule 66.
+        case selectsByClock, expiresByClock, deletesLastState, deletesOnlyAfterWrites, storesOnlyAsLeader
 
         static let current = getenv("DQLITE_PLANTED_DEFECT").map { name in
             guard let defect = Self(rawValue: String(cString: name)) else { fatalError("the defect does not exist") }

@@ -62,6 +62,10 @@ package struct NodeSettings: Sendable {
         if let file = values[Setting.secretFile.name] {
             settings.node.spellings[Setting.secret.name]?.name = "the secret in \(file.name)"
         }
+        // systemd reads this unit as months, and a retention of minutes would delete the history.
+        if let value = values[Setting.backupRetention.name], value.text.hasSuffix("M") {
+            settings.warn("The unit M means minutes; write days, such as 30d", ["dqlite.setting": "\(value.name)"])
+        }
         try settings.setStart(values)
         try settings.setTLS(values)
         if let value = values[Setting.callTimeout.name], let violation = Setting.callTimeout.violation(settings) {

@@ -7,11 +7,13 @@ extension Setting {
                 "backup-to-interval", .duration.from(.milliseconds(100), to: .seconds(86400)),
                 \.node.continuousBackup.interval, property: "continuousBackup.interval",
                 help: "The time between two moments that the leader stores in --backup-to."),
-            Setting(
-                "backup-retention", .duration.from(.seconds(1), to: Quantity.longestDuration),
-                \.node.continuousBackup.retention, property: "continuousBackup.retention",
-                help: "How long the moments in --backup-to can be restored."),
+            .backupRetention,
         ] + Self.s3
+
+    static let backupRetention = Setting(
+        "backup-retention", .duration.from(.seconds(1), to: Quantity.longestDuration),
+        \.node.continuousBackup.retention, property: "continuousBackup.retention",
+        help: "How long the moments in --backup-to can be restored.")
 
     package static let backupTo = Setting(
         "backup-to", Self.url.optional, \.node.continuousBackup.location, property: "continuousBackup.location",

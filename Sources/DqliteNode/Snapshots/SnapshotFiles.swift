@@ -82,7 +82,9 @@ enum SnapshotFiles {
     /// Returns the contents of a file, or `nil` if the file does not exist.
     ///
     /// - Throws: ``SnapshotError/Code/damaged`` if the file has more than `maximumSize` bytes.
-    static func read(_ path: String, maximumSize: Int) throws(SnapshotError) -> [UInt8]? {
+    static func read(_ path: String, range: Range<Int> = 0..<Int.max, maximumSize: Int) throws(SnapshotError)
+        -> [UInt8]?
+    {
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
@@ -94,12 +96,12 @@ enum SnapshotFiles {
         guard Int(status.st_size) <= maximumSize else {
             throw SnapshotError(.damaged, "\(path) is damaged: its size is \(status.st_size) bytes")
         }
-        var bytes = [UInt8](repeating: 0, count: Int(status.st_size))
+        var bytes = [UInt8](repeating: 0, count: range.clamped(to: 0..<Int(status.st_size)).count)
         var count = 0
         while count < bytes.count {
             let size = bytes.count
             let result = bytes.withUnsafeMutableBytes {
-                pread(descriptor, $0.baseAddress! + count, size - count, off_t(count))
+                pread(descriptor, $0.baseAddress! + count, size - count, off_t(range.lowerBound + count))
             }
             if result < 0, errno == EINTR { continue }
             guard result >= 0 else { throw Self.failure("read", path) }

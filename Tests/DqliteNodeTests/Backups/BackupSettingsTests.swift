@@ -48,9 +48,14 @@ import Testing
         #expect(
             try url("b", ["AWS_REGION": "r", "AWS_ENDPOINT_URL": "\"http://[::1]:9000/\""]) == "http://[::1]:9000/b")
         #expect(try url("b", ["AWS_ENDPOINT_URL_S3": "https://{bucket}.example.com"]) == "https://b.example.com")
+        #expect(try url("b", ["AWS_ENDPOINT_URL": "https://h/storage/v1/s3/"]) == "https://h/storage/v1/s3/b")
+        #expect(try url("b", ["AWS_REGION": "us-gov-west-1"]) == "https://b.s3.us-gov-west-1.amazonaws.com")
         for variables in [
+            ["AWS_REGION": "cn-north-1"], ["AWS_REGION": "eusc-de-east-1"], ["AWS_ENDPOINT_URL": "https://h/../x"],
+            ["AWS_ENDPOINT_URL": "https://h/x?key=se/cret"],
             [:], ["AWS_REGION": "example.com/"], ["AWS_ENDPOINT_URL": "example.com"],
-            ["AWS_ENDPOINT_URL": "https://ID:se/cret@example.com"], ["AWS_REGION": "r", "AWS_ACCESS_KEY_ID": ""],
+            ["AWS_ENDPOINT_URL": "https://ID:se/cret@example.com"],
+            ["AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": ""],
         ] as [[String: String]] {
             let error = #expect(throws: DqliteNodeError.self) { try bucket("b", variables) }
             #expect(error?.message.contains("cret") == false)
@@ -61,6 +66,7 @@ import Testing
         "[default]\r\naws_access_key_id = ID\r\naws_secret_access_key = se/cret=\r\n[b]\r\naws_access_key_id = X\r\n",
         "\u{FEFF}[backup]\n; a comment\nregion=r\naws_access_key_id=ID\naws_secret_access_key=se/cret=",
         "export AWS_ACCESS_KEY_ID='ID'\nAWS_SECRET_ACCESS_KEY=\"se/cret=\" # new\nAWS_SESSION_TOKEN=\n",
+        "[default] # work\naws_access_key_id: ID\naws_secret_access_key : se/cret=\n[b]\nmy-key = 1\n  nested\n",
     ]) func keysFileIsReadAsPeopleSaveIt(text: String) async throws {
         try await withTemporaryDirectoryAsync { path in
             try Data(text.utf8).write(to: URL(filePath: path + "/keys"))
@@ -68,5 +74,26 @@ import Testing
             #expect(keys.id == "ID" && keys.secret == "se/cret=" && keys.token == nil)
             #expect(!"\(keys) \(String(reflecting: keys))".contains("cret"))
         }
+    }
+
+    @Test func namedProfileIsUsed() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            let text = ["default", "backup"].map { "[\($0)]\naws_access_key_id=\($0)\naws_secret_access_key=s\n" }
+            try Data(text.joined().utf8).write(to: URL(filePath: path + "/keys"))
+            var settings = DqliteNodeConfiguration.S3()
+            (settings.keysFile, settings.region) = (path + "/keys", "eu-west-1")
+            #expect(try await S3Bucket("b", settings) { ["AWS_PROFILE": "backup"][$0] }.keys().id == "backup")
+            let error = #expect(throws: DqliteNodeError.self) {
+                try S3Bucket("b", settings) { ["AWS_PROFILE": "x"][$0] }
+            }
+            #expect(error?.message.hasPrefix("the profile \"x\" of") == true)
+        }
+    }
+
+    @Test(arguments: ["1M": 1, "1m": 0, "4w": 0]) func unitThatLooksLikeMonthsHasAWarning(text: String, count: Int)
+        throws
+    {
+        let settings = try NodeSettings.program(flags: ["backup-retention": [text], "data-dir": ["d"]], variables: [:])
+        #expect(settings.warnings.count == count)
     }
 }

@@ -10,7 +10,7 @@ import Testing
 
 @testable import DqliteNode
 
-/// The storage of a test: a directory, or a MinIO server if the variable MINIO names that program.
+/// The storage of a test: a directory, or a server of S3 if the variable MINIO names its program.
 final class BackupSite: DqliteBackupStorage {
     struct Fault: Error {}
 
@@ -76,7 +76,8 @@ final class BackupSite: DqliteBackupStorage {
         guard let program = Self.minio else { return }
         // By default, MinIO listens on all addresses, serves a console, and looks for updates.
         let command = [
-            "-i", "HOME=\(self.path)", "MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_ROOT_USER=\(Self.keys.id)",
+            "-i", "PATH=\(ProcessInfo.processInfo.environment["PATH"] ?? "")", "HOME=\(self.path)", "MINIO_UPDATE=off",
+            "MINIO_BROWSER=off", "MINIO_ROOT_USER=\(Self.keys.id)",
             "MINIO_ROOT_PASSWORD=\(Self.keys.secret)", program, "server", "--address", "127.0.0.1:\(self.port)",
             self.path + "/site",
         ]

@@ -68,6 +68,64 @@ struct BadDayBackupTests {
         }
     }
 
+    @Test func quietTimeBeforeAFailoverIsNoHole() async throws {
+        try await BackupSite.with { site in
+            try await site.withCluster { cluster, client in
+                try await client.write(1...1)
+                try await cluster.waitForBackup()
+                let quiet = DqliteBackupTime.now
+                try await Task.sleep(for: .seconds(12))
+                // The next leader finds a change as soon as it can read the storage.
+                site.state.withLock { $0.hangs = true }
+                cluster.kill(try await cluster.leader())
+                try await client.write(2...2)
+                site.state.withLock { $0.hangs = false }
+                try await cluster.waitForBackup()
+                #expect(try self.count("step", in: await site.restore(at: quiet)) == "1")
+                #expect(try await DqliteBackupReader(site.settings).timeline.allSatisfy { $0.holeSince == nil })
+            }
+        }
+    }
+
+    @Test func lagIsUnknownUntilANewLeaderHasReadTheStorage() async throws {
+        try await BackupSite.with { site in
+            try await site.withCluster { cluster, client in
+                try await client.write(1...1)
+                try await cluster.waitForBackup()
+                try await site.goDown()
+                try await client.write(2...2)
+                cluster.kill(try await cluster.leader())
+                try await BackupSite.wait { try await cluster.backup().error != "" }
+                let status = try await DqliteCluster(members: cluster.addresses, logger: BackupSite.logger).status()
+                #expect(status.continuousBackup?.isBehind == true && status.continuousBackup?.lag == nil)
+            }
+        }
+    }
+
+    @Test func errorNamesTheLastMomentOfADeletedDatabase() async throws {
+        try await BackupSite.with { site in
+            try await site.withCluster(nodes: 1) { cluster, client in
+                for step in 1...30 {
+                    try await client.write(step...step)
+                    if step <= 9 {
+                        try await client.database(named: "gone").execute(
+                            "CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES (1)")
+                    }
+                    if step == 10 { try await client.deleteDatabase(named: "gone") }
+                    try await cluster.waitForBackup()
+                }
+                let message = await #expect(throws: DqliteNodeError.self) { try await site.restore("gone") }?.message
+                let number = try #require(message?.firstMatch(of: /moment (\d+),/).flatMap { UInt64($0.1) })
+                let backup = try await DqliteBackupReader(site.settings)
+                try await backup.selecting(moment: number).restore("gone", to: site.path + "/out.db")
+                #expect(try self.count("t", in: site.path + "/out.db") == "9")
+                #expect(try await backup.selecting(moment: number + 1).databases().databases.map(\.name) == ["ledger"])
+                let unknown = await #expect(throws: DqliteNodeError.self) { try await site.restore("never") }?.message
+                #expect(unknown?.hasSuffix("choose an earlier time") == true)
+            }
+        }
+    }
+
     @Test(arguments: [[0, 1, 2], [1, 0, 2], [1, 2, 0]]) func stopsInAnyOrderStoreEverything(order: [Int]) async throws {
         try await BackupSite.with { site in
             try await site.withCluster(configure: { $0.continuousBackup.interval = .seconds(3600) }) {

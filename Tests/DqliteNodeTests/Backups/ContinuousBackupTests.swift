@@ -12,7 +12,7 @@ import Testing
 
 @testable import DqliteNode
 
-/// `scripts/test-s3` runs these tests against MinIO too.
+/// `scripts/test-s3` runs these tests against MinIO and a stand-in for AWS too.
 @Suite(.timeLimit(.minutes(5)))
 struct ContinuousBackupTests {
     /// Makes a database larger than those that a round stores whole, with the small sizes of the tests.
@@ -334,6 +334,9 @@ struct ContinuousBackupTests {
             for name in names + ["history-10/rounds/1"] { try await site.base.put(name, bytes: Array(name.utf8)) }
             #expect(try await site.base.list(prefix: "history-1/").sorted() == names.sorted())
             #expect(try await site.base.get(names[7]) == Array(names[7].utf8))
+            #expect(try await site.base.get(names[7], range: 8..<11) == Array("1/r".utf8))
+            #expect(try await site.base.get(names[7], range: 17..<99) == Array("7".utf8))
+            #expect(try await site.base.get(names[7], range: 98..<99) == [])
             for _ in 0..<2 { try await site.base.delete(names[7]) }
             #expect(try await site.base.get(names[7]) == nil)
             // An absent storage is not an empty one.

@@ -54,6 +54,9 @@ struct SessionCommandTests {
             #expect(metrics.contains("\ndqlite_node_sessions_waiting 0\n"))
             try await cluster.wait { cluster.hasLogged("A statement is slow") }
             #expect(!cluster.hasLogged("\u{1b}"))
+            try await cluster.wait {
+                try await cluster.attempt("dqlite status " + members).output.contains("session \(holder.id) has held")
+            }
 
             let end = "dqlite session end --members 10.0.0.1:9001 5be1a09c44d2".replacing(
                 "5be1a09c44d2", with: holder.id)

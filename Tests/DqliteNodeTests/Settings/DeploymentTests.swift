@@ -50,5 +50,12 @@ struct DeploymentTests {
         try settings.node.validate()
         let backups = try #require(settings.node.backups.directory)
         #expect(unit.contains("\nReadWritePaths=-\(backups)\n") && settings.warnings.isEmpty)
+
+        let lines = try String(contentsOf: folder.appending(path: "s3.env"), encoding: .utf8).split(separator: "\n")
+        let bucket = try S3Bucket("my-bucket", settings.node.continuousBackup.s3) { name in
+            lines.first { $0.hasPrefix(name + "=") }.map { String($0.dropFirst(name.count + 1)) }
+        }
+        #expect(unit.contains("\nEnvironmentFile=-/etc/dqlite/s3.env\n"))
+        #expect(bucket.host.hasPrefix("10.0.0.") && unit.contains("\nIPAddressAllow=localhost 10.0.0.0/24\n"))
     }
 }

@@ -15,7 +15,7 @@ import Testing
         let rows = Setting.all.filter { $0.form != .hidden }.map { setting in
             let names = [setting.flag, setting.variable].compactMap { $0 }.map { "`\($0)`" }.joined(separator: "<br>")
             let choices = setting.choices.isEmpty ? "" : " Values: \(setting.choices.joined(separator: ", "))."
-            let help = setting.help.replacing(/--[a-z-]+|DQLITE_[A-Z_=]+/) { "`\($0.output)`" }
+            let help = setting.help.replacing(/--[a-z0-9-]+|DQLITE_[A-Z0-9_=]+/) { "`\($0.output)`" }
             let property = setting.property.map { "`\($0)`" } ?? ""
             return "| \(names) | \(setting.show(defaults) ?? "") | \(help)\(choices) | \(property) |\n"
         }
@@ -60,6 +60,10 @@ import Testing
             // A forwarded port arrives on the pod's loopback address.
             #expect(settings.node.address.host == "::" && settings.node.advertisedAddress?.host == address)
             #expect(settings.memberCount == 3 && settings.warnings.isEmpty)
+            var s3 = settings.node.continuousBackup.s3
+            #expect(s3.keysFile == "/etc/dqlite-s3/keys" && text.contains("name: s3, mountPath: /etc/dqlite-s3,"))
+            s3.keysFile = Self.root.appending(path: "Examples/Deployment/s3.env").path
+            #expect(try S3Bucket("b", s3) { _ in nil }.origin == "https://b.s3.eu-central-1.amazonaws.com")
         }
     }
 }

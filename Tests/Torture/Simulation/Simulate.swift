@@ -30,7 +30,8 @@ struct Simulate: ParsableCommand {
         "acknowledgesBeforeDurable", "removesAnyVote", "formsDuringRepair", "hidesDamageFromObservers",
         "leadsWithoutApplying", "reservesNoSpace", "confirmsEarlyResponses", "keepsProofAfterRestart",
         "trustsSnapshotBeforeItOpens", "takesAnyCommitAsProof", "hidesLostSession", "deniesStatementThatRan",
-        "provesOnlySomeErrors", "reservesOnlyWhenApplied",
+        "provesOnlySomeErrors", "reservesOnlyWhenApplied", "selectsByClock", "expiresByClock", "deletesLastState",
+        "deletesOnlyAfterWrites", "storesOnlyAsLeader",
     ]
 
     /// Has the options `--seed` and `--keep`.

@@ -20,6 +20,8 @@ extension SimulatedCluster {
             case .lags: await self.lag(Lag(using: &random), at: await self.someMachines(&random, leader: 8)[0])
             case .disks: await self.disturbDisks(some, &random)
             case .data: try await self.riskData(&random, until: end)
+            case .clocks: self.setWrongTime(on: some, &random)
+            case .backups: try await self.disturbBackup(&random)
             case .transfers:
                 self.trace("the leadership is transferred")
                 _ = try? await self.administration.transferLeadership()

@@ -146,7 +146,6 @@ actor SimulatedCluster {
             ["ID=\(number)", "ADDRESS=\(Self.address(number))", "DATA=\(disk)/data"]
             + ["BACKUP_DIR=\(self.directory)/backups\(number)", "BACKUP_INTERVAL=20s", "BACKUP_COUNT=1"]
             + ["BACKUP_TO=\(self.backupSite)/backup", "BACKUP_TO_INTERVAL=2s"]
-            + ["BACKUP_RETENTION=\(self.seed.isMultiple(of: 2) ? 30 : 86400)s"]
             + (SimulationPlan.founders.contains(number)
                 ? ["MEMBERS=\(Self.founders)"] : ["JOIN=\(Self.founders)", "ROLE=\(role)"])
         let lines = own.map { "DQLITE_" + $0 } + self.plan.settings

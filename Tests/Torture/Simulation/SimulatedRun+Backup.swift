@@ -2,58 +2,156 @@ import DqliteClient
 import DqliteNode
 import Foundation
 import NodeProcess
-import Synchronization
 import TestSupport
 import TortureChecks
 
-/// The continuous backup of a simulated run, whose storage fails.
+/// The continuous backup of a simulated run, whose storage fails (rule 66).
 extension SimulatedRun {
     private static let ledger = "ledger.db"
 
+    private var restored: String { self.cluster.directory + "/restored.db" }
+
+    private func backup() async throws -> DqliteBackupReader {
+        try await DqliteBackupReader(.init(location: self.cluster.backupSite + "/backup"))
+    }
+
+    private func commit(_ step: Int, _ client: DqliteClient) async throws {
+        do {
+            try await client.database(named: Self.ledger).transact(Ledger.statements(of: step))
+        } catch {
+            guard "\(error)".contains("UNIQUE") else { throw error }
+        }
+    }
+
     /// Commits numbered transactions while the storage comes and goes. Returns the last one at the end of the run.
     func keepLedger(_ client: DqliteClient, seed: UInt64) async throws -> Int {
-        let client = try await client.database(named: Self.ledger)
         let (site, files) = (self.cluster.backupSite, FileManager.default)
-        var (random, step, isDown) = (SeededRandom(seed: seed), 1, false)
-        func commit() async throws {
-            do {
-                try await client.transact(Ledger.statements(of: step))
-            } catch {
-                guard "\(error)".contains("UNIQUE") else { throw error }
-            }
-        }
+        var (random, step, isDown, wasWhole) = (SeededRandom(seed: seed), 1, false, false)
         while !self.run.isOver {
-            if (try? await commit()) != nil { step += 1 }
-            if random.once(in: 40) { _ = try? await client.execute("VACUUM") }
+            if (try? await self.commit(step, client)) != nil { step += 1 }
+            if random.once(in: 40) { _ = try? await client.database(named: Self.ledger).execute("VACUUM") }
             if random.once(in: isDown ? 12 : 60) {
                 isDown.toggle()
                 self.cluster.trace("the storage of the backup is \(isDown ? "gone" : "back")")
                 try files.moveItem(atPath: site + (isDown ? "" : ".gone"), toPath: site + (isDown ? ".gone" : ""))
             }
+            if step.isMultiple(of: 3) { try? await self.checkLastState(wasWhole: &wasWhole) }
             try await Task.sleep(for: random.duration(upTo: .seconds(2)))
         }
         if isDown { try files.moveItem(atPath: site + ".gone", toPath: site) }
-        await self.require("the ledger cannot be written") { try await commit() }
+        await self.require("the ledger cannot be written") { try await self.commit(step, client) }
         return step
     }
 
-    /// Compares the ledger of every stored moment with plain SQLite, and checks a tenant (rule 66).
-    func checkContinuousBackup(upTo last: Int) async throws {
-        let settings = DqliteNodeConfiguration.ContinuousBackup(location: self.cluster.backupSite + "/backup")
-        let file = self.cluster.directory + "/restored.db"
-        var ledger = try Ledger(path: self.cluster.directory + "/plain.db")
-        await self.require("the backup lacks changes") {
-            let backup = try await DqliteBackupReader(settings)
-            try await backup.restore(Self.ledger, to: file)
-            guard try ledger.check(file) == last, try await backup.databases().databases.allSatisfy(\.isCurrent) else {
-                throw TortureNode.Failure(description: "the newest moment is older than transaction \(last)")
+    /// Once the backup has had the ledger, it must always have some state of it.
+    private func checkLastState(wasWhole: inout Bool) async throws {
+        let backup = try await self.backup()
+        let isWhole = try await backup.databases().databases.contains { $0.name == Self.ledger && $0.isCurrent }
+        wasWhole = wasWhole || isWhole
+        guard wasWhole, !isWhole else { return }
+        do {
+            try await backup.restore(Self.ledger, to: self.restored)
+        } catch let error as DqliteNodeError {
+            await self.cluster.count(.lastWholeState)
+            guard error.message.contains("no earlier moment") else { return }
+            self.cluster.report(.lost, "the backup has no state of the ledger anymore: \(error)")
+        }
+    }
+
+    /// Throws unless the newest moment has a transaction of the ledger.
+    private func requireStored(_ step: Int) async throws {
+        try await self.backup().restore(Self.ledger, to: self.restored)
+        let stored = try runSQLite("SELECT max(number) FROM step", in: self.restored)
+        guard stored != ["\(step)"] else { return }
+        throw TortureNode.Failure(description: "the newest moment has transaction \(stored), and not \(step)")
+    }
+
+    // MARK: Bad days
+
+    /// - Parameter step: The last transaction of the ledger.
+    func surviveBadDaysOfBackup(_ client: DqliteClient, after step: inout Int, _ random: inout SeededRandom)
+        async throws
+    {
+        if self.cluster.plan.retention == .seconds(30), random.once(in: 2) {
+            step += 1
+            try await self.surviveFullStorage(client, step: step)
+        }
+        guard random.once(in: 2) else { return }
+        step += 1
+        try await self.surviveStops(client, step: step, &random)
+    }
+
+    /// The storage is full, but has the objects of a deleted database. It must recover when these expire.
+    private func surviveFullStorage(_ client: DqliteClient, step: Int) async throws {
+        let name = "spent.db"
+        func requireBackup(has: Bool) async {
+            await self.require("the backup does not follow \(name)") {
+                let databases = try await self.backup().databases().databases
+                if databases.contains(where: { $0.name == name && $0.isCurrent }) != has { throw CancellationError() }
             }
         }
-        let backup = try await DqliteBackupReader(settings)
+        await self.require("a database cannot be created") {
+            try await client.database(named: name).execute("CREATE TABLE IF NOT EXISTS t AS SELECT randomblob(200000)")
+        }
+        await requireBackup(has: true)
+        await self.require("a database cannot be deleted") {
+            if try await client.databaseNames().contains(name) { try await client.deleteDatabase(named: name) }
+        }
+        await requireBackup(has: false)
+        self.cluster.trace("the storage of the backup is full from now on")
+        try FlakyStorage.Fault.full.begin(in: self.cluster.directory)
+        await self.require("the ledger cannot be written") { try await self.commit(step, client) }
+        await self.require("a full storage does not recover") { try await self.requireStored(step) }
+        // The program `dqlite` uses the directory itself, which is never full.
+        if !FlakyStorage.Fault.full.lasts(in: self.cluster.directory) { await self.cluster.count(.fullStorage) }
+        FlakyStorage.Fault.full.end(in: self.cluster.directory)
+    }
+
+    /// All nodes stop in some order, right after a write. The backup must have it, unless one says otherwise.
+    private func surviveStops(_ client: DqliteClient, step: Int, _ random: inout SeededRandom) async throws {
+        let (nodes, folder) = (await self.cluster.wanted.shuffled(using: &random), self.cluster.directory)
+        let pauses = nodes.map { _ in Duration.seconds(random.pick([0, 0, 4])) }
+        let warnings = await self.cluster.situations[.unstoredChanges]
+        if random.once(in: 2) { try FlakyStorage.Fault.slow.begin(in: folder) }
+        await self.require("the ledger cannot be written") { try await self.commit(step, client) }
+        self.cluster.trace("the nodes stop in the order \(nodes)")
+        await self.cluster.holding(nodes) { [cluster] in
+            for (number, duration) in zip(nodes, pauses) {
+                await cluster.stop(number)
+                await pause(duration)
+            }
+            guard await cluster.situations[.unstoredChanges] == warnings else { return }
+            await self.require("the nodes have stopped without a word", within: .zero) {
+                try await self.requireStored(step)
+            }
+            await cluster.count(.orderlyStop)
+        }
+        FlakyStorage.Fault.slow.end(in: folder)
+        await self.requireRecovery()
+    }
+
+    // MARK: The end
+
+    /// Compares the ledger of every stored moment with plain SQLite, and checks a tenant.
+    func checkContinuousBackup(upTo last: Int) async throws {
+        var ledger = try Ledger(path: self.cluster.directory + "/plain.db")
+        await self.require("the backup lacks changes") {
+            try await self.requireStored(last)
+            _ = try ledger.check(self.restored)
+            guard try await self.backup().databases().databases.allSatisfy(\.isCurrent) else {
+                throw TortureNode.Failure(description: "the newest moment lacks a database")
+            }
+        }
+        var settings = DqliteNodeConfiguration.ContinuousBackup()
+        settings.storage = FlakyStorage(in: self.cluster.directory, seed: UInt64(last))
+        let (flaky, backup, file) = (try await DqliteBackupReader(settings), try await self.backup(), self.restored)
         if !backup.gaps.isEmpty { self.cluster.report(.lost, "the backup has gaps: \(backup.gaps)") }
+        await self.checkTimes(of: backup)
         var reached = 0
         for (number, moment) in backup.timeline.enumerated() {
-            let (backup, time) = (try backup.selecting(moment: moment.number), moment.time)
+            // The faults of the storage take time, so only some restores meet them.
+            let unsteady = number % 8 == 0 ? try? flaky.selecting(moment: moment.number) : nil
+            let backup = try unsteady ?? backup.selecting(moment: moment.number)
             do {
                 let names = try await backup.databases().databases.filter(\.isCurrent).map(\.name)
                 if names.contains(Self.ledger) {
@@ -66,51 +164,54 @@ extension SimulatedRun {
                 guard let tenant = names.first(where: { $0 == "tenant-\(number % 3 + 1).db" }) else { continue }
                 try await backup.restore(tenant, to: file)
                 if try runSQLite(SimulatedTenant.check, in: file).first?.hasPrefix("-") != false {
-                    self.cluster.report(.divergence, "\(tenant) is wrong in the backup at \(time)")
+                    self.cluster.report(.divergence, "\(tenant) is wrong in the backup at moment \(moment.number)")
                 }
             } catch {
                 // The leader may have deleted the moment in the meantime.
-                guard try await DqliteBackupReader(settings).timeline[0].number <= moment.number else { continue }
-                self.cluster.report(.divergence, "the backup is wrong at \(time): \(error)")
+                guard try await self.backup().timeline[0].number <= moment.number else { continue }
+                self.cluster.report(.divergence, "the backup is wrong at moment \(moment.number): \(error)")
             }
         }
+    }
+
+    /// The time of a moment selects that moment or none, and a few wrong clocks do not expire a day.
+    private func checkTimes(of backup: DqliteBackupReader) async {
+        for moment in backup.timeline {
+            do {
+                let found = try await backup.databases(at: moment.time).moment
+                if found != moment.time { self.cluster.report(.divergence, "\(moment.time) selects \(found)") }
+            } catch {
+                if "\(error)".contains("clocks of the leaders") { await self.cluster.count(.ambiguousTime) }
+            }
+        }
+        let jumps = zip(backup.moments, backup.moments.dropFirst()).count {
+            abs($0.milliseconds - $1.milliseconds) > 1_000_000
+        }
+        guard self.cluster.plan.retention == .seconds(86400), backup.timeline[0].number > 1, jumps < 7 else { return }
+        self.cluster.report(.lost, "\(jumps) jumps of a clock have expired the moments before \(backup.timeline[0])")
     }
 }
 
 extension SimulatedCluster {
     /// The parent of the directory of the continuous backup.
     nonisolated var backupSite: String { self.directory + "/site" }
-}
 
-/// A directory whose requests are slow, and fail before or after they take effect.
-final class FlakyStorage: DqliteBackupStorage {
-    private let base: DqliteBackupDirectory
-    private let random: Mutex<SeededRandom>
-
-    init(_ path: String, seed: UInt64) {
-        self.base = DqliteBackupDirectory(path)
-        self.random = Mutex(SeededRandom(seed: seed))
+    func setWrongTime(on numbers: [Int], _ random: inout SeededRandom) {
+        let seconds = random.pick([0, 3, 600, 7200, 31_536_000]) * random.pick([-1, 1])
+        self.trace("the time of day of nodes \(numbers) is \(seconds) s ahead")
+        for number in numbers { SimulatedSystem.setTimeOfDay(of: number, aheadBy: .seconds(seconds)) }
     }
 
-    func put(_ name: String, bytes: [UInt8]) async throws {
-        try await self.perform { try await $0.put(name, bytes: bytes) }
-    }
-    func get(_ name: String) async throws -> [UInt8]? { try await self.perform { try await $0.get(name) } }
-    func list(prefix: String) async throws -> [String] { try await self.perform { try await $0.list(prefix: prefix) } }
-    func delete(_ name: String) async throws { try await self.perform { try await $0.delete(name) } }
-
-    private func perform<Value>(_ request: (DqliteBackupDirectory) async throws -> Value) async throws -> Value {
-        try await self.stumble()
-        let value = try await request(self.base)
-        try await self.stumble()
-        return value
-    }
-
-    private func stumble() async throws {
-        let (delay, fails) = self.random.withLock { random in
-            (random.duration(upTo: random.once(in: 100) ? .seconds(5) : .milliseconds(20)), random.once(in: 100))
-        }
-        try await Task.sleep(for: delay)
-        if fails { throw TortureNode.Failure(description: "the storage has failed") }
+    /// Makes the storage slow or full, or leaves the nodes no space for the pages of a round.
+    func disturbBackup(_ random: inout SeededRandom) async throws {
+        let (duration, fault) = (
+            Duration.seconds(random.below(30)), random.pick([FlakyStorage.Fault.slow, .full, nil])
+        )
+        self.trace(
+            "\(fault.map { "the storage of the backup is \($0)" } ?? "the disks are small") for \(duration.text)")
+        if fault == nil { for number in self.wanted { self.fillDisk(of: number, leaving: 200 << 20) } }
+        try fault?.begin(in: self.directory)
+        await pause(duration)
+        if let fault { fault.end(in: self.directory) } else { self.restoreDisks() }
     }
 }

@@ -87,8 +87,10 @@ struct SimulatedRun: Sendable {
         }
         try await self.checkHistories(client)
         await self.checkBackups()
-        try await self.checkContinuousBackup(upTo: transactions)
         var random = SeededRandom(seed: self.seed &* 37)
+        var last = try await transactions
+        if self.cluster.plan.hasOrdeals { try await self.surviveBadDaysOfBackup(client, after: &last, &random) }
+        try await self.checkContinuousBackup(upTo: last)
         guard self.cluster.plan.hasOrdeals else { return }
         if random.once(in: 3) {
             try await self.surviveFullDisks(client, &random)
@@ -116,7 +118,7 @@ struct SimulatedRun: Sendable {
         }
     }
 
-    private func requireRecovery() async {
+    func requireRecovery() async {
         let end = self.run.clock.now + .seconds(30)
         await self.require("the cluster has not recovered") {
             guard let flaw = try await self.cluster.flaw() else { return }

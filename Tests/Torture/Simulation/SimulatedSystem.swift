@@ -33,6 +33,12 @@ enum SimulatedSystem {
         call(CInt(machine), Self.nanoseconds(offset), Int64(drift * 1e6))
     }
 
+    /// Lets the time of day of a machine jump, so that it is ahead of the true one by `offset`.
+    static func setTimeOfDay(of machine: Int, aheadBy offset: Duration) {
+        let call: @convention(c) (CInt, Int64) -> Void = Self.function("simulated_set_time_of_day")
+        call(CInt(machine), offset.components.seconds * 1_000_000_000)
+    }
+
     /// How far the monotonic clock of this process is ahead of the true time. It is zero outside of a simulation.
     static var clockError: Duration { .nanoseconds(Self.readClockError?() ?? 0) }
 

@@ -3,7 +3,7 @@ import TestSupport
 /// The choices that a seed makes before its run begins.
 struct SimulationPlan: Sendable {
     /// The kinds of faults. Each kind happens independently of the others.
-    enum Lane: String, CaseIterable { case processes, ambushes, network, lags, disks, data, transfers }
+    enum Lane: String, CaseIterable { case processes, ambushes, network, lags, disks, data, transfers, clocks, backups }
 
     /// The machines of the first voters.
     static let founders = 1...3
@@ -29,6 +29,8 @@ struct SimulationPlan: Sendable {
     let hasEarlyResponses: Bool
     /// The largest share by which a monotonic clock is fast or slow. Rule 28 allows 10% between two clocks.
     let drift: Double
+    /// How long the continuous backup keeps its moments.
+    let retention: Duration
     /// The lines of the nodes' settings files.
     let settings: [String]
 
@@ -52,11 +54,13 @@ struct SimulationPlan: Sendable {
         let (segmentSize, memory) = random.pick([(1, 4), (1, 16), (1, 256), (16, 2), (16, 4)])
         self.hasLargeSegments = segmentSize > 1
         (self.hasEarlyResponses, self.drift) = (random.once(in: 3), random.pick([0, 0.001, 0.05, 0.05]))
+        self.retention = .seconds(random.pick([5, 30, 86400]))
         self.settings = [
             "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=\(segmentSize)MiB",
             "MEMORY_LIMIT=\(memory)MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
             "CHECKPOINT_IDLE_LIMIT=\(random.pick([1, 5, 30]))s", "LEASES=\(random.pick(["yes", "yes", "no"]))",
             "REPLACEMENT_DELAY=\(random.pick([3, 10, 60]))s", "UPGRADE_DELAY=2s",
+            "BACKUP_RETENTION=\(self.retention.components.seconds)s",
             "EARLY_RESPONSES=\(self.hasEarlyResponses ? "yes" : "no")",
         ].map { "DQLITE_" + $0 }
     }

@@ -7,12 +7,13 @@ enum Situation: String, CaseIterable, Sendable {
     case endedSession, endedWriter, indexWithDefinitions
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
     case smallDisks, lossOfLargeDisk, snapshotWithLostDatabase
+    case ambiguousTime, lastWholeState, fullStorage, orderlyStop
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
     case droppedFromLog, fullLog, failedCheckpoint, postponedEntry, stalledLeader, timedOutCommit
     case repairedDatabase, replacedData, returnedVote, failedStorage
-    case noticedRemoval, slowStatement, keptGoodCopy
+    case noticedRemoval, slowStatement, keptGoodCopy, expiredMoments, unstoredChanges
 
     /// A part of the message with which a node reports the situation.
     var message: String? {
@@ -25,6 +26,9 @@ enum Situation: String, CaseIterable, Sendable {
             nil
         case .endedSession, .endedWriter, .indexWithDefinitions: nil
         case .smallDisks, .lossOfLargeDisk, .snapshotWithLostDatabase: nil
+        case .ambiguousTime, .lastWholeState, .fullStorage, .orderlyStop: nil
+        case .expiredMoments: "Deleted old objects"
+        case .unstoredChanges: "the last changes"
         case .keptGoodCopy: "keeps its good copy"
         case .noticedRemoval: "This node was removed"
         case .slowStatement: "A statement is slow"

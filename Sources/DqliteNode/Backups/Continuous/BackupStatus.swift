@@ -40,7 +40,8 @@ extension Member {
         if status.mayLackChanges(of: engine) {
             let lag = ContinuousClock.now - status.completeAt
             report.lagMilliseconds = max(1, lag.wholeMilliseconds)
-            report.behind = lag > settings.tolerableLag
+            // A leader that cannot read the storage does not know what its predecessors have left out.
+            report.behind = lag > settings.tolerableLag || status.storedTime == nil && status.errors[.rounds] != nil
         }
         report.storedMilliseconds = UInt64(max(0, status.storedTime?.milliseconds ?? 0))
         report.error = status.conflict ?? status.errors.min { $0.key < $1.key }?.value ?? ""
@@ -96,6 +97,12 @@ extension Member {
                     group.addTask { await writer.run() }
                 }
                 defer { group.cancelAll() }
+                #if PlantedDefects
+                    if PlantedDefect.current == .storesOnlyAsLeader {
+                        try await self.state.wait(until: { !$0.leadership.isServing })
+                        return
+                    }
+                #endif
                 try await self.state.wait(until: { $0.view.term != state.view.term })
             }
         }
@@ -117,6 +124,9 @@ extension Member {
     /// Says so if the storage may lack changes that this member has committed.
     private func endBackup(hasSuccessor: Bool) {
         self.backup.change { $0.isLeading = false }
+        #if PlantedDefects
+            if PlantedDefect.current == .storesOnlyAsLeader { return }
+        #endif
         let status = self.backup.current
         guard self.engines.engine.map(status.mayLackChanges) ?? true else { return }
         let metadata: Logger.Metadata = [

@@ -81,7 +81,7 @@ extension BackupWriter {
             content.databases[0].storedPages += UInt32(part.records.count / StoredObject.recordSize)
             let name = self.names.name(ofBase: id, parts: content.partChecksums.count)
             guard part.records.count == size * StoredObject.recordSize else {
-                try await self.putAndCompare(name, StoredObject(content, rest: part.records).bytes)
+                try await self.putAndCompare(name, StoredObject.bytes(of: content, rest: part.records))
                 return content.link
             }
             try await self.putAndCompare(History.name(ofPart: content.partChecksums.count, of: name), part.records)

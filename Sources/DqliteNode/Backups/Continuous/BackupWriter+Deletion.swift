@@ -21,6 +21,9 @@ extension BackupWriter {
             if isNew { seen = (newest.round, .now) }
             let errors = self.member.backup.current.errors
             let isStuck = errors[.rounds] != nil || errors[.bases] != nil
+            #if PlantedDefects
+                if PlantedDefect.current == .deletesOnlyAfterWrites, !isNew { continue }
+            #endif
             guard self.isLeader, isStuck || isNew && newest.round.term == self.term.rawValue else { continue }
             do {
                 // One small request shows whether somebody has emptied the storage.
@@ -90,6 +93,9 @@ extension BackupWriter {
     private func lastWholeStates(of databases: [BackupEntry], before first: History.Round, in history: History)
         async throws -> [(entry: BackupEntry, number: UInt64)]
     {
+        #if PlantedDefects
+            if PlantedDefect.current == .deletesLastState { return [] }
+        #endif
         let waiting = databases.filter { $0.incompleteSince != 0 && $0.incompleteSince <= first.number }
         var states: [(entry: BackupEntry, number: UInt64)] = []
         for (since, entries) in Dictionary(grouping: waiting, by: \.incompleteSince).sorted(by: { $0.key < $1.key }) {

@@ -37,10 +37,13 @@ final class BackupWriter: Sendable {
     let names: History
     let newest = Watchers<Newest?>(nil)
     let shared = Mutex(Shared())
+    /// When the leadership has begun, and the digests of the databases then.
+    private let beginning: (time: ContinuousClock.Instant, digests: [DatabaseKey: UInt64]?)
 
     init(_ member: Member, _ engine: Engine, _ storage: any DqliteBackupStorage, cluster: ClusterID, term: Term) {
         (self.member, self.engine, self.storage, self.cluster, self.term) = (member, engine, storage, cluster, term)
         self.names = History(cluster: cluster.description)
+        self.beginning = (.now, engine.digests(at: engine.currentIndex))
     }
 
     var settings: DqliteNodeConfiguration.ContinuousBackup { self.member.configuration.continuousBackup }
@@ -211,6 +214,9 @@ final class BackupWriter: Sendable {
 
     private func storeRounds() async throws {
         var look = Look(databases: self.newest.current?.databases ?? [])
+        // If the last leader has stored everything, the time since its last round was quiet, and is no hole.
+        let stored = Dictionary(look.databases.map { (DatabaseKey($0.name), $0.digest) }) { first, _ in first }
+        if stored == self.beginning.digests { look.start = self.beginning.time }
         while true {
             let (start, request) = (ContinuousClock.now, self.member.backup.current.requested)
             try await self.persist(.rounds) { look = try await self.storeRound(after: look) }
@@ -298,7 +304,7 @@ final class BackupWriter: Sendable {
                 try await self.storage.put(History.name(ofPart: part, of: name), bytes: bytes)
             }
         }
-        let bytes = try await DqliteNode.blocking { StoredObject(content, rest: pages.rest).bytes }
+        let bytes = try await DqliteNode.blocking { StoredObject.bytes(of: content, rest: pages.rest) }
         try await self.persist(.rounds) { try await self.storage.put(name, bytes: bytes) }
     }
 }

@@ -9,6 +9,9 @@ extension History {
 
     /// Returns the moments that have lasted at a time. There are several only if a clock has gone back.
     func moments(at time: DqliteBackupTime) -> [Round] {
+        #if PlantedDefects
+            if PlantedDefect.current == .selectsByClock { return self.moments.prefix { $0.time <= time }.suffix(1) }
+        #endif
         let ended = zip(self.moments, self.moments.dropFirst()).filter { moment, next in
             moment.time <= time && Self.length(of: moment, until: time) < Self.length(of: moment, until: next.time)
         }
@@ -25,6 +28,13 @@ extension History {
     func expiredMoments(
         upTo newest: Round, idle: Duration, now: DqliteBackupTime, _ settings: DqliteNodeConfiguration.ContinuousBackup
     ) -> ArraySlice<Round> {
+        #if PlantedDefects
+            if PlantedDefect.current == .expiresByClock {
+                return self.moments.prefix {
+                    .milliseconds(now.milliseconds - $0.time.milliseconds) >= settings.retention
+                }
+            }
+        #endif
         let longest = max(settings.retention / 8, settings.interval * 2)
         var (moments, age, end) = (self.moments.prefix { $0.number <= newest.number }, Duration.zero, now)
         while let moment = moments.last {

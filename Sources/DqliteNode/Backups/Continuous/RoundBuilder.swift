@@ -26,6 +26,10 @@ struct RoundBuilder: Sendable {
         var problem: String?
     }
 
+    /// A small database is stored whole again when its rounds have so many times its pages. That bounds the work of a
+    /// restore, and adds at most a seventh to the stored pages.
+    private static let longestChain: UInt64 = 8
+
     let engine: Engine
     let sizes: DqliteNodeConfiguration.ContinuousBackup.Sizes
     let id: History.ID
@@ -76,13 +80,13 @@ struct RoundBuilder: Sendable {
         var changed = old.flatMap { snapshot.pagesChanged(after: LogIndex($0.index)) }
         // After a snapshot, the engine knows no earlier changes, not even that there were none.
         if changed == nil, old?.digest == snapshot.digest { changed = [] }
-        if let old, let changed, self.takes(changed, of: snapshot, after: old) {
+        if let old, let changed, changed.isEmpty || !self.cutsChain(of: old, snapshot),
+            self.takes(changed, of: snapshot, after: old)
+        {
             entry = old
             entry.storedPages = UInt32(changed.count)
             try self.pages.add(changed, of: snapshot, interruption)
-        } else if snapshot.pageCount <= self.sizes.smallDatabase, self.pages.count < self.sizes.largeChange,
-            self.pages.reserve(Int(snapshot.pageCount), in: self.engine.space)
-        {
+        } else if self.takesWhole(snapshot) {
             entry = self.beginning(of: key, incompleteSince: 0)
             entry.storedPages = snapshot.pageCount
             try self.pages.add(1...snapshot.pageCount, of: snapshot, interruption)
@@ -108,6 +112,19 @@ struct RoundBuilder: Sendable {
         // way, it must be allowed to arrive.
         let isReplaced = changed.count >= self.sizes.largeChange && changed.count >= Int(snapshot.pageCount) / 10 * 9
         return (!isReplaced || old.incompleteSince != 0) && self.pages.reserve(changed.count, in: self.engine.space)
+    }
+
+    /// Returns `true` if the round can store all pages of a database.
+    private func takesWhole(_ snapshot: PageSnapshot) -> Bool {
+        snapshot.pageCount <= self.sizes.smallDatabase && self.pages.count < self.sizes.largeChange
+            && self.pages.reserve(Int(snapshot.pageCount), in: self.engine.space)
+    }
+
+    /// Returns `true` if the round stores a database whole, although it could store its changes.
+    private func cutsChain(of old: BackupEntry, _ snapshot: PageSnapshot) -> Bool {
+        // Without a disk, the memory is needed for the changes of the other databases.
+        old.changedPages >= Self.longestChain * UInt64(snapshot.pageCount) && self.takesWhole(snapshot)
+            && !self.pages.lacksDisk
     }
 
     /// Returns an entry that depends on no earlier object.

@@ -58,6 +58,9 @@ final class StagedPages: @unchecked Sendable {
             ? nil : try? space.reserve(parts * self.partSize, leaving: SpaceLedger.marginOfCopies)
         if self.reservation != nil { return true }
         self.lacksDisk = true
+        #if PlantedDefects
+            if PlantedDefect.current == .deletesLastState { return false }
+        #endif
         return self.parts.count - self.fileSize / self.partSize + parts <= Self.memoryParts
     }
 

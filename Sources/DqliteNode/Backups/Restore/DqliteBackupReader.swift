@@ -1,6 +1,7 @@
 import DqliteEngine
 import DqliteProtocol
 import DqliteRaft
+import DqliteWire
 
 /// Restores databases from a continuous backup, as ordinary SQLite files. It needs no node, and only reads the storage.
 ///
@@ -70,7 +71,7 @@ public struct DqliteBackupReader: Sendable {
 
     /// Lists the backups of all clusters that have used a storage, the oldest cluster first. Throws if there is none.
     public static func all(in settings: DqliteNodeConfiguration.ContinuousBackup) async throws -> [DqliteBackupReader] {
-        let storage = PatientStorage(base: try settings.makeStorage())
+        let storage = try settings.storage.map(RepeatedReads.init) ?? settings.makeStorage()
         let names = Dictionary(grouping: try await storage.list(prefix: History.prefix)) { name in
             String(name.prefix { $0 != "/" }.dropFirst(History.prefix.count))
         }
@@ -138,13 +139,16 @@ public struct DqliteBackupReader: Sendable {
     ) {
         let (round, content) = try await self.round(at: time, for: database)
         guard let entry = content.entry(of: database) else {
+            var advice = "if it was deleted, choose an earlier time"
+            if let last = try await self.lastMoment(of: database, before: round) {
+                advice += ": moment \(last.number), from \(last.time), has it"
+            }
             throw DqliteNodeError(
                 .backup,
-                "the database \(database.debugDescription) was empty or did not exist at \(round.time); if it was "
-                    + "deleted, choose an earlier time")
+                "the database \(database.debugDescription) was empty or did not exist at \(round.time); \(advice)")
         }
         try await DqliteNode.blocking { try PartialFile.checkIsOutsideOfData(path) }
-        if let failure = try await self.restore([entry], path: { _ in path }).first {
+        if let failure = try await self.restore([entry], of: content, path: { _ in path }).first {
             throw try await self.error(failure.1, at: round, for: database)
         }
         return (round.time, Database(entry, in: content, self.history))
@@ -169,7 +173,7 @@ public struct DqliteBackupReader: Sendable {
         var failures: [(BackupEntry, Assembly.Failure)] = []
         for first in stride(from: 0, to: content.databases.count, by: Self.groupSize) {
             let group = Array(content.databases[first...].prefix(Self.groupSize))
-            failures += try await self.restore(group) { folder + "/" + BackupFolder.fileName(of: $0) }
+            failures += try await self.restore(group, of: content) { folder + "/" + BackupFolder.fileName(of: $0) }
         }
         if let (entry, failure) = failures.min(by: { $0.1.since < $1.1.since }) {
             var error = try await self.error(failure, at: round, for: entry.name)
@@ -186,9 +190,9 @@ public struct DqliteBackupReader: Sendable {
     }
 
     /// Returns the databases that have failed.
-    private func restore(_ entries: [BackupEntry], path: (String) -> String) async throws -> [(
-        BackupEntry, Assembly.Failure
-    )] {
+    private func restore(_ entries: [BackupEntry], of round: BackupObject, path: (String) -> String) async throws
+        -> [(BackupEntry, Assembly.Failure)]
+    {
         var targets: [Assembly.Target] = []
         defer { for target in targets { target.file?.discard() } }
         for entry in entries { targets.append(Assembly.Target(entry, file: try PartialFile(path(entry.name)))) }
@@ -196,7 +200,10 @@ public struct DqliteBackupReader: Sendable {
             sum + Int(entry.changedPages + (entry.fullCopy.id == nil ? 0 : UInt64(entry.pageCount)))
         }
         var done = 0
-        let assembly = Assembly(storage: self.storage, history: self.history, targets: targets) { size in
+        // The lists of the rounds differ a little.
+        let listSize = entries.count < round.databases.count ? round.protobufBytes().count * 9 / 8 + 256 : nil
+        let assembly = Assembly(storage: self.storage, history: self.history, targets: targets, listSize: listSize) {
+            size in
             done += size
             self.work.report("Reading the backup", done: done, of: max(done, total * StoredObject.recordSize))
         }
@@ -221,7 +228,7 @@ public struct DqliteBackupReader: Sendable {
             throw try await self.error(failure, at: round, shown: time, for: database)
         }
         do {
-            return (round, try await self.storage.object(self.history.name(of: round), id: round.id).content)
+            return (round, try await self.storage.start(of: self.history.name(of: round), id: round.id).content)
         } catch let error as UnusableObject {
             throw try await self.error(.init(reason: error.description, since: round.number), at: round, for: database)
         }
@@ -246,6 +253,31 @@ public struct DqliteBackupReader: Sendable {
             throw choice("the backup was behind from \(since) on, so it lacks the state at \(time)", [round, next])
         }
         return round
+    }
+
+    /// Returns a moment after which a database was deleted, or `nil` if a sample of the moments has no such database.
+    private func lastMoment(of database: String, before round: History.Round) async throws -> History.Round? {
+        self.work.report("Looking for \(database.debugDescription)")
+        let moments = Array(self.history.moments.prefix { $0.number < round.number }.reversed())
+        func has(_ position: Int) async throws -> Bool {
+            let (name, id) = (self.history.name(of: moments[position]), moments[position].id)
+            do {
+                return try await self.storage.start(of: name, id: id).content.entry(of: database) != nil
+            } catch is UnusableObject {
+                return false
+            }
+        }
+        // A week has 60,000 moments, so go back in growing steps, and then halve the last one.
+        var (lacking, having) = (-1, 0)
+        while lacking < moments.count - 1, try await !has(having) {
+            (lacking, having) = (having, min(moments.count - 1, having + 1 + having / 4))
+        }
+        guard lacking < moments.count - 1 else { return nil }
+        while having - lacking > 1 {
+            let middle = (lacking + having) / 2
+            if try await has(middle) { having = middle } else { lacking = middle }
+        }
+        return moments[having]
     }
 
     /// Returns the error for a failure, with the last earlier moment whose objects are intact.
@@ -298,26 +330,17 @@ extension BackupObject {
     }
 }
 
-/// Repeats reads for some seconds, so that a brief outage does not end a long restore.
-private struct PatientStorage: DqliteBackupStorage {
+/// Repeats the reads from a program's own storage, as the one for S3 repeats its requests.
+private struct RepeatedReads: DqliteBackupStorage {
     let base: any DqliteBackupStorage
 
-    func get(_ name: String) async throws -> [UInt8]? {
-        var (bytes, attempts): ([UInt8]?, Int) = (nil, 0)
-        try await Backoff(first: .milliseconds(250), longest: .seconds(4)).retry {
-            attempts += 1
-            do {
-                bytes = try await self.base.get(name)
-                return true
-            } catch {
-                if attempts == 6 { throw error }
-                return false
-            }
-        }
-        return bytes
+    func get(_ name: String) async throws -> [UInt8]? { try await Backoff.outlast { try await self.base.get(name) } }
+    func get(_ name: String, range: Range<Int>) async throws -> [UInt8]? {
+        try await Backoff.outlast { try await self.base.get(name, range: range) }
     }
-
+    func list(prefix: String) async throws -> [String] {
+        try await Backoff.outlast { try await self.base.list(prefix: prefix) }
+    }
     func put(_ name: String, bytes: [UInt8]) async throws { try await self.base.put(name, bytes: bytes) }
-    func list(prefix: String) async throws -> [String] { try await self.base.list(prefix: prefix) }
     func delete(_ name: String) async throws { try await self.base.delete(name) }
 }

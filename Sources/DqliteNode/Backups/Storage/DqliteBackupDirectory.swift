@@ -51,9 +51,11 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
         }
     }
 
-    public func get(_ name: String) async throws -> [UInt8]? {
+    public func get(_ name: String) async throws -> [UInt8]? { try await self.get(name, range: 0..<Int.max) }
+
+    public func get(_ name: String, range: Range<Int>) async throws -> [UInt8]? {
         try await self.perform { [path] in
-            let bytes = try SnapshotFiles.read(path + "/" + name, maximumSize: StoredObject.maximumSize)
+            let bytes = try SnapshotFiles.read(path + "/" + name, range: range, maximumSize: StoredObject.maximumSize)
             if bytes == nil, try !SnapshotFiles.exists(path) {
                 throw DqliteNodeError(.backup, "the directory \(path) does not exist")
             }

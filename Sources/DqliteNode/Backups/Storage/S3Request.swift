@@ -8,6 +8,7 @@
         var path: String
         var query: [String: String] = [:]
         var body: [UInt8] = []
+        var range: Range<Int>?
 
         /// The path and the query, as they are sent.
         var target: String { self.encodedPath + (self.query.isEmpty ? "" : "?" + self.encodedQuery) }
@@ -27,7 +28,11 @@
             let scope = [String(stamp.prefix(8)), bucket.region, "s3", "aws4_request"]
             let hash = Self.hexadecimal(Crypto.SHA256.hash(data: self.body))
             var headers = [("host", bucket.host), ("x-amz-content-sha256", hash), ("x-amz-date", String(stamp))]
+            // A bucket with Object Lock accepts no object without this header.
+            if self.method == "PUT" { headers.append(("content-md5", Self.base64(Insecure.MD5.hash(data: self.body)))) }
+            if let range { headers.append(("range", "bytes=\(range.lowerBound)-\(range.upperBound - 1)")) }
             if let token = keys.token { headers.append(("x-amz-security-token", token)) }
+            headers.sort { $0.0 < $1.0 }
             let names = headers.map(\.0).joined(separator: ";")
             let request = [
                 self.method, self.encodedPath, self.encodedQuery, headers.map { "\($0):\($1)\n" }.joined(), names, hash,
@@ -51,6 +56,16 @@
                 case "a"..."z", "A"..."Z", "0"..."9", "-", "_", ".", "~": String(scalar)
                 default: String(scalar).percentEncoded.uppercased()
                 }
+            }.joined()
+        }
+
+        private static func base64(_ bytes: some Sequence<UInt8>) -> String {
+            let digits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/")
+            let bytes = Array(bytes)
+            return stride(from: 0, to: bytes.count, by: 3).map { start in
+                let group = bytes[start...].prefix(3)
+                let bits = group.reduce(0) { $0 << 8 | Int($1) } << (24 - 8 * group.count)
+                return String((0..<4).map { $0 > group.count ? "=" : digits[bits >> (18 - 6 * $0) & 63] })
             }.joined()
         }
 
