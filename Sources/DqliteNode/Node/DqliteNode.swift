@@ -226,6 +226,7 @@ public final class DqliteNode: Service {
                 await self.serve(member, at: bound, founders)
                 self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
                 if member.state.current.failure == nil { await self.stepDown(member) }
+                if let storage = self.backupStorage.withLock({ $0 }) { await member.checkBackupAsFollower(in: storage) }
                 self.member.withLock { $0 = nil }
                 self.clients.withLock { $0 = nil }
                 await self.shutDown(socket, connections)

@@ -41,7 +41,7 @@ struct BadDayBackupTests {
         }
     }
 
-    @Test func timeInAnOutageIsNoQuietTime() async throws {
+    @Test(arguments: [false, true]) func timeInAnOutageIsNoQuietTime(isLong: Bool) async throws {
         try await BackupSite.with { site in
             try await site.withCluster(nodes: 1) { cluster, client in
                 try await client.write(1...1)
@@ -54,8 +54,8 @@ struct BadDayBackupTests {
                 try await BackupSite.wait { try await cluster.backup().error != "" }
                 try await client.write(3...3)
                 let lacking = DqliteBackupTime.now
-                try await BackupSite.wait { try await cluster.backup().behind }
-                try await Task.sleep(for: .seconds(1))
+                if isLong { try await BackupSite.wait { try await cluster.backup().behind } }
+                try await Task.sleep(for: .seconds(2))
                 try await site.comeUp()
                 try await cluster.waitForBackup()
 
@@ -127,9 +127,11 @@ struct BadDayBackupTests {
     }
 
     @Test(arguments: [[0, 1, 2], [1, 0, 2], [1, 2, 0]]) func stopsInAnyOrderStoreEverything(order: [Int]) async throws {
+        let log = RecordedLog()
         try await BackupSite.with { site in
-            try await site.withCluster(configure: { $0.continuousBackup.interval = .seconds(3600) }) {
-                cluster, client in
+            try await site.withCluster(logger: Logger(label: "test") { _ in log }) {
+                $0.continuousBackup.interval = .seconds(3600)
+            } _: { cluster, client in
                 try await client.write(1...3)
                 let leader = try await cluster.leader()
                 let ids = [leader] + cluster.ids.filter { $0 != leader }
@@ -139,6 +141,27 @@ struct BadDayBackupTests {
                     try await Task.sleep(for: .seconds(5))
                 }
                 #expect(try await site.checkAllMoments().last == 3)
+                #expect(log.events.withLock { !$0.contains { $0.message.contains("may lack the last changes") } })
+            }
+        }
+    }
+
+    @Test func followerSaysWhatItsFailedLeaderHasLeftOut() async throws {
+        let log = RecordedLog()
+        try await BackupSite.with { site in
+            try await site.withCluster(logger: Logger(label: "test") { _ in log }) {
+                $0.continuousBackup.interval = .seconds(3600)
+            } _: { cluster, client in
+                try await cluster.waitForBackup()
+                let leader = try await cluster.leader()
+                let followers = cluster.ids.filter { $0 != leader }
+                await cluster.stop(followers[0])
+                try await client.write(1...3)
+                cluster.kill(leader)
+                try await Task.sleep(for: .seconds(4))
+                log.events.withLock { $0 = [] }
+                await cluster.stop(followers[1])
+                #expect(log.events.withLock { $0.contains { $0.message.contains("may lack the last changes") } })
             }
         }
     }

@@ -76,7 +76,6 @@ extension SimulatedRun {
             step += 1
             try await self.surviveFullStorage(client, step: step)
         }
-        guard random.once(in: 2) else { return }
         step += 1
         try await self.surviveStops(client, step: step, &random)
     }
@@ -167,9 +166,10 @@ extension SimulatedRun {
                     self.cluster.report(.divergence, "\(tenant) is wrong in the backup at moment \(moment.number)")
                 }
             } catch {
-                // The leader may have deleted the moment in the meantime.
-                guard try await self.backup().timeline[0].number <= moment.number else { continue }
-                self.cluster.report(.divergence, "the backup is wrong at moment \(moment.number): \(error)")
+                // The leader may be deleting the moment. A full storage lets it say so only afterward.
+                await self.require("the backup is wrong at moment \(moment.number)") {
+                    if try await self.backup().timeline[0].number <= moment.number { throw error }
+                }
             }
         }
     }

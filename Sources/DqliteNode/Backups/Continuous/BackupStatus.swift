@@ -26,7 +26,7 @@ struct BackupStatus: Equatable, Sendable {
 }
 
 extension DqliteNodeConfiguration.ContinuousBackup {
-    /// The age of a missing change above which the backup is behind, and will have a hole.
+    /// The age of a missing change above which the backup is behind.
     var tolerableLag: Duration { self.interval * 5 + .seconds(10) }
 }
 
@@ -119,24 +119,5 @@ extension Member {
         else { return }
         self.logger.warning(
             "The continuous backup is inside a data directory, and would be lost with it", metadata: metadata)
-    }
-
-    /// Says so if the storage may lack changes that this member has committed.
-    private func endBackup(hasSuccessor: Bool) {
-        self.backup.change { $0.isLeading = false }
-        #if PlantedDefects
-            if PlantedDefect.current == .storesOnlyAsLeader { return }
-        #endif
-        let status = self.backup.current
-        guard self.engines.engine.map(status.mayLackChanges) ?? true else { return }
-        let metadata: Logger.Metadata = [
-            "dqlite.backup": "\(self.configuration.continuousBackup.place)",
-            "stored_up_to": "\(status.storedTime?.description ?? "unknown")",
-        ]
-        if hasSuccessor {
-            self.logger.notice("The continuous backup needs the next leader for the last changes", metadata: metadata)
-        } else {
-            self.logger.warning("The continuous backup may lack the last changes", metadata: metadata)
-        }
     }
 }

@@ -24,7 +24,8 @@ extension BackupWriter {
             #if PlantedDefects
                 if PlantedDefect.current == .deletesOnlyAfterWrites, !isNew { continue }
             #endif
-            guard self.isLeader, isStuck || isNew && newest.round.term == self.term.rawValue else { continue }
+            let isDue = isStuck || errors[.deletion] != nil || isNew && newest.round.term == self.term.rawValue
+            guard self.isLeader, isDue else { continue }
             do {
                 // One small request shows whether somebody has emptied the storage.
                 if isNew, let old = sample, .now - old.time >= interval * 6 {
@@ -69,7 +70,7 @@ extension BackupWriter {
             id.number < firstRound && !rounds.contains { $0.contains(id.number) }
         }
         let old = (oldRounds + history.objects.bases.filter { $0.1 < nextBase && !bases.contains($0.1) }).map(\.0)
-        guard !old.isEmpty else { return true }
+        guard !old.isEmpty || first.number > history.oldest else { return true }
         try await self.delete(old.prefix(Self.deletionLimit), keeping: first, in: history)
         return old.count <= Self.deletionLimit
     }
@@ -78,9 +79,13 @@ extension BackupWriter {
     private func delete(_ names: ArraySlice<String>, keeping first: History.Round, in history: History) async throws {
         let mark = history.name(ofMark: first.number)
         var isMarked = first.number <= history.oldest
-        // A full storage accepts the mark only afterward. Until then, a restore reports the objects as missing.
-        if !isMarked { isMarked = (try? await self.storage.put(mark, bytes: [])) != nil }
-        for name in names { try await self.storage.delete(name) }
+        for (count, name) in names.enumerated() {
+            // A full storage accepts the mark only after some deletions. Until then, the expired moments look damaged.
+            if !isMarked, count.nonzeroBitCount <= 1 {
+                isMarked = (try? await self.storage.put(mark, bytes: [])) != nil
+            }
+            try await self.storage.delete(name)
+        }
         self.member.logger.info(
             "Deleted old objects of the continuous backup",
             metadata: ["objects": "\(names.count)", "oldest_moment": "\(first.number)", "time": "\(first.time)"])

@@ -23,6 +23,8 @@ final class BackupWriter: Sendable {
         var nextBase: UInt64 = 1
         /// See ``RoundBuilder/lost``.
         var lost: [DatabaseKey: UInt64] = [:]
+        /// Whether the work on a round has failed since the last round was built.
+        var hasFailed = false
     }
 
     /// The storage has objects that do not belong to this cluster's past.
@@ -97,6 +99,7 @@ final class BackupWriter: Sendable {
         if error is Conflict { throw error }
         // The task is about to be canceled.
         guard self.isInOwnTerm else { return }
+        if activity == .rounds { self.shared.withLock { $0.hasFailed = true } }
         self.member.note(DqliteNode.message(of: error), in: activity)
     }
 
@@ -215,8 +218,7 @@ final class BackupWriter: Sendable {
     private func storeRounds() async throws {
         var look = Look(databases: self.newest.current?.databases ?? [])
         // If the last leader has stored everything, the time since its last round was quiet, and is no hole.
-        let stored = Dictionary(look.databases.map { (DatabaseKey($0.name), $0.digest) }) { first, _ in first }
-        if stored == self.beginning.digests { look.start = self.beginning.time }
+        if look.databases.digests == self.beginning.digests { look.start = self.beginning.time }
         while true {
             let (start, request) = (ContinuousClock.now, self.member.backup.current.requested)
             try await self.persist(.rounds) { look = try await self.storeRound(after: look) }
@@ -290,7 +292,10 @@ final class BackupWriter: Sendable {
 
     /// Records that a round may have much older changes. Otherwise, that time would look like one without any.
     private func markHole(before round: History.Round, since: DqliteBackupTime) async throws {
-        guard .milliseconds(round.time.milliseconds - since.milliseconds) > self.settings.tolerableLag else { return }
+        // A round that is a little late is no hole, unless the storage has failed.
+        let hasFailed = self.shared.withLock { exchange(&$0.hasFailed, with: false) }
+        let limit = self.settings.interval + .seconds(hasFailed ? 1 : 10)
+        guard .milliseconds(round.time.milliseconds - since.milliseconds) > limit else { return }
         let name = self.names.name(ofHoleBefore: round.id, since: since)
         try await self.persist(.rounds) { try await self.storage.put(name, bytes: []) }
     }

@@ -99,6 +99,9 @@ public struct DqliteBackupReader: Sendable {
         // An expired round can still have the last restorable state of a database.
         guard let round = self.history.round(numbered: number) else {
             let numbers = self.history.moments.map(\.number)
+            guard number < numbers[0] || number > numbers[numbers.count - 1] else {
+                throw DqliteNodeError(.backup, "the object of moment \(number) is missing from the storage")
+            }
             throw DqliteNodeError(
                 .backup,
                 "the backup has no moment \(number); its numbers reach from \(numbers[0]) to \(numbers.last ?? 0)")
