@@ -76,8 +76,10 @@ extension SimulatedRun {
             step += 1
             try await self.surviveFullStorage(client, step: step)
         }
-        step += 1
-        try await self.surviveStops(client, step: step, &random)
+        for _ in 0...random.below(3) {
+            step += 1
+            try await self.surviveStops(client, step: step, &random)
+        }
     }
 
     /// The storage is full, but has the objects of a deleted database. It must recover when these expire.
@@ -109,7 +111,8 @@ extension SimulatedRun {
     /// All nodes stop in some order, right after a write. The backup must have it, unless one says otherwise.
     private func surviveStops(_ client: DqliteClient, step: Int, _ random: inout SeededRandom) async throws {
         let (nodes, folder) = (await self.cluster.wanted.shuffled(using: &random), self.cluster.directory)
-        let pauses = nodes.map { _ in Duration.seconds(random.pick([0, 0, 4])) }
+        // A leader that is left alone steps down in a long pause.
+        let pauses = nodes.indices.map { Duration.seconds(random.chance($0 == nodes.count - 2 ? 75 : 20) ? 4 : 0) }
         let warnings = await self.cluster.situations[.unstoredChanges]
         if random.once(in: 2) { try FlakyStorage.Fault.slow.begin(in: folder) }
         await self.require("the ledger cannot be written") { try await self.commit(step, client) }

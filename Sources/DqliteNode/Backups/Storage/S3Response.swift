@@ -7,6 +7,8 @@
         var problem: String
         /// Whether the same request may succeed in a moment.
         var isBrief = true
+
+        static func isBrief(_ error: any Error) -> Bool { (error as? Self)?.isBrief == true }
     }
 
     /// A whole response from S3, or from something that stands before it.

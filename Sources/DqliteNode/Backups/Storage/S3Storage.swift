@@ -70,7 +70,7 @@
         private func send<Value>(_ request: S3Request, result: (S3Response) throws -> Value) async throws -> Value {
             let keys = try await self.bucket.keys()
             do {
-                return try await Backoff.outlast(where: { ($0 as? S3Failure)?.isBrief == true }) {
+                return try await Backoff.outlast(where: S3Failure.isBrief) {
                     try result(await self.connection.send(request, keys: keys))
                 }
             } catch let failure as S3Failure {
