@@ -145,7 +145,10 @@ actor SimulatedCluster {
         let own =
             ["ID=\(number)", "ADDRESS=\(Self.address(number))", "DATA=\(disk)/data"]
             + ["BACKUP_DIR=\(self.directory)/backups\(number)", "BACKUP_INTERVAL=20s", "BACKUP_COUNT=1"]
-            + ["BACKUP_TO=\(self.backupSite)/backup", "BACKUP_TO_INTERVAL=2s"]
+            + [
+                "BACKUP_TO=\(self.backupSite)/backup",
+                "BACKUP_TO_INTERVAL=\(self.plan.backupInterval.components.seconds)s",
+            ]
             + (SimulationPlan.founders.contains(number)
                 ? ["MEMBERS=\(Self.founders)"] : ["JOIN=\(Self.founders)", "ROLE=\(role)"])
         let lines = own.map { "DQLITE_" + $0 } + self.plan.settings

@@ -11,6 +11,9 @@ extension SimulatedRun {
 
     private var restored: String { self.cluster.directory + "/restored.db" }
 
+    /// A deletion that has failed is repeated after 30 intervals, and can fail again.
+    private var timeToDelete: Duration { self.cluster.plan.backupInterval * 130 }
+
     private func backup() async throws -> DqliteBackupReader {
         try await DqliteBackupReader(.init(location: self.cluster.backupSite + "/backup"))
     }
@@ -102,7 +105,9 @@ extension SimulatedRun {
         self.cluster.trace("the storage of the backup is full from now on")
         try FlakyStorage.Fault.full.begin(in: self.cluster.directory)
         await self.require("the ledger cannot be written") { try await self.commit(step, client) }
-        await self.require("a full storage does not recover") { try await self.requireStored(step) }
+        await self.require("a full storage does not recover", within: self.timeToDelete) {
+            try await self.requireStored(step)
+        }
         // The program `dqlite` uses the directory itself, which is never full.
         if !FlakyStorage.Fault.full.lasts(in: self.cluster.directory) { await self.cluster.count(.fullStorage) }
         FlakyStorage.Fault.full.end(in: self.cluster.directory)
@@ -170,7 +175,7 @@ extension SimulatedRun {
                 }
             } catch {
                 // The leader may be deleting the moment. A full storage lets it say so only afterward.
-                await self.require("the backup is wrong at moment \(moment.number)") {
+                await self.require("the backup is wrong at moment \(moment.number)", within: self.timeToDelete) {
                     if try await self.backup().timeline[0].number <= moment.number { throw error }
                 }
             }

@@ -31,6 +31,8 @@ struct SimulationPlan: Sendable {
     let drift: Double
     /// How long the continuous backup keeps its moments.
     let retention: Duration
+    /// The time between these moments.
+    let backupInterval: Duration
     /// The lines of the nodes' settings files.
     let settings: [String]
 
@@ -63,6 +65,7 @@ struct SimulationPlan: Sendable {
             "BACKUP_RETENTION=\(self.retention.components.seconds)s",
             "EARLY_RESPONSES=\(self.hasEarlyResponses ? "yes" : "no")",
         ].map { "DQLITE_" + $0 }
+        self.backupInterval = .seconds(random.pick([2, 2, 10]))
     }
 }
 
