@@ -7,7 +7,7 @@
     import Testing
 
     /// Extensions that the tests compile. `scripts/test-extension` uses a real one, with a module.
-    @Suite(.timeLimit(.minutes(2))) struct ExtensionTests {
+    @Suite(.blocking, .timeLimit(.minutes(2))) struct ExtensionTests {
         /// Compiles an extension with a function that multiplies by `factor`, and an unsafe one.
         private static func library(in folder: String, factor: Int, name: String = "scale", more: String = "") throws
             -> String

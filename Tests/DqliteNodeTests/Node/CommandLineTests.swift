@@ -8,7 +8,7 @@ import NIOCore
 import Testing
 
 /// Tests the command-line program `dqlite`.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.blocking, .timeLimit(.minutes(2)))
 struct CommandLineTests {
     private struct Ended {
         var status: Int32

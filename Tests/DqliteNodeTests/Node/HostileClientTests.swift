@@ -8,7 +8,7 @@
     import Testing
 
     /// Clients try to use up the resources of a node, which runs in its own process.
-    @Suite(.timeLimit(.minutes(3)), .serialized)
+    @Suite(.blocking, .timeLimit(.minutes(3)), .serialized)
     struct HostileClientTests {
         private func withConnection(
             to node: NodeProcess, _ database: String = "test", _ body: (DqliteConnection) async throws -> Void

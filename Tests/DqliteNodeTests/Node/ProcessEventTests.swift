@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 /// Events in the surroundings of `dqlite node` that must neither end nor block it.
-@Suite(.timeLimit(.minutes(2))) struct ProcessEventTests {
+@Suite(.blocking, .timeLimit(.minutes(2))) struct ProcessEventTests {
     @Test func nodeIgnoresSIGHUP() async throws {
         try await Tool.withNode { node in
             #expect(kill(node.pid, SIGHUP) == 0)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.blocking, .timeLimit(.minutes(2)))
 struct ProgressTests {
     /// Runs the program with a terminal as its standard output and error, and returns what the terminal has received.
     private static func screen(of arguments: [String], terminal: String = "xterm") async throws -> String {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.blocking, .timeLimit(.minutes(2)))
 struct VerificationTests {
     static let fill = "\(StoppedNode.numbers(400)) INSERT INTO t (v) SELECT printf('%d owes 100 %.80c', x, '.') FROM n"
     static let table = "CREATE TABLE t (id INTEGER PRIMARY KEY, v); \(fill)"

@@ -4,7 +4,7 @@ import Testing
 @testable import DqliteNode
 
 /// Performs the procedures of `docs/backups.md`. `scripts/test-s3` runs them against MinIO too.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.blocking, .timeLimit(.minutes(5)))
 struct UndoProcedureTests {
     @Test func getsBackATableATenantAndTheCluster() async throws {
         try await BackupSite.with { site in

@@ -4,7 +4,7 @@ import Testing
 @testable import DqliteNode
 
 /// Checks that the subcommands, flags, and variables of all releases still exist.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.blocking, .timeLimit(.minutes(2)))
 struct ReleasedInterfaceTests {
     /// A part of the output of `--experimental-dump-help`, which includes hidden flags.
     private struct Command: Decodable {

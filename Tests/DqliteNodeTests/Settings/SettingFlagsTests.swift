@@ -5,7 +5,7 @@ import Testing
 @testable import DqliteNode
 
 /// Tests the flags and variables of the program `dqlite node`.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.blocking, .timeLimit(.minutes(2)))
 struct SettingFlagsTests {
     private func output(_ arguments: [String]) throws -> String {
         let (process, output, _) = try Tool.start(arguments)
