@@ -1,7 +1,7 @@
 # Each target installs the packages that it needs, or prints what to install. `make help` shows the text after `##`.
 .PHONY: help demo example service test test-long lint format generate check-schema simulate torture crash-test
 .PHONY: check-api documentation compare-queries fuzz interop benchmark install install-c test-c soak check-platforms
-.PHONY: simulate-programs
+.PHONY: simulate-programs package
 
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
@@ -30,12 +30,17 @@ install: ## Install the program dqlite with shell completions (PREFIX=/usr/local
 install-c: ## Install the client library for C, without Swift (PREFIX=/usr/local, TLS=openssl)
 	@scripts/install-c "$(or $(PREFIX),/usr/local)"
 
+package: ## Build tarballs and Debian packages of the program and the client for C in .build/packages
+	@scripts/install-dependencies sqlite protobuf c-client openssl package
+	@scripts/package
+
 test: ## Build everything and run all tests
 	@scripts/install-dependencies sqlite sqlite-shell protobuf openssl $(if $(filter Linux,$(shell uname)),c-dqlite shell)
 	@scripts/test
 
 test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=50)
 	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite c-client openssl micromamba browser
+	@scripts/install-dependencies package root-file-system
 	@scripts/test-long $(or $(MINUTES),50)
 
 lint: ## Check formatting and prose, and run the linters for other languages

@@ -20,6 +20,11 @@ struct DqliteCommand: AsyncParsableCommand {
         ])
 
     static func main() async {
+        // On Linux, Swift reads the arguments from /proc. Without it, not even the name of the program is there.
+        guard !CommandLine.arguments.isEmpty else {
+            StandardStreams.report("Error: cannot read the arguments in /proc/self/cmdline; mount /proc")
+            Self.exit(withError: ExitCode.failure)
+        }
         await self.main(SQLCommand.protectingComment(in: Array(CommandLine.arguments.dropFirst())))
     }
 }

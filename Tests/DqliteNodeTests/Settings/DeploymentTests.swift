@@ -4,7 +4,7 @@ import Testing
 @testable import DqliteNode
 
 /// Tests the installation of the program, and the settings in `Examples/Deployment`.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.blocking, .timeLimit(.minutes(2)))
 struct DeploymentTests {
     private static let root = URL(filePath: #filePath + "/../../../..").standardized
 
@@ -25,9 +25,12 @@ struct DeploymentTests {
             #expect(try Self.install(path + "/missing", in: path) != 0)
             #expect(try files.contentsOfDirectory(atPath: path) == [])
             #expect(try Self.install(Tool.url.path, in: path) == 0)
-            let program = Tool.url.resolvingSymlinksInPath().path
-            #expect(files.contentsEqual(atPath: path + "/my tools/bin/dqlite", andPath: program))
-            #expect(files.isExecutableFile(atPath: path + "/my tools/bin/dqlite"))
+            let installed = URL(filePath: path + "/my tools/bin/dqlite")
+            let sizes = try [installed, Tool.url].map { try Data(contentsOf: $0, options: .alwaysMapped).count }
+            #expect(sizes[0] < sizes[1], "the program is not stripped")
+            let run = try Process.run(installed, arguments: ["inspect", "--no-such-flag"])
+            run.waitUntilExit()
+            #expect(run.terminationReason == .exit && run.terminationStatus == 64)
             for (file, mark) in [
                 ("bash-completion/completions/dqlite", "complete -o"),
                 ("zsh/site-functions/_dqlite", "#compdef dqlite"),
