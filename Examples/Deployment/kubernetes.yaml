@@ -1,4 +1,4 @@
-# Three nodes. docs/kubernetes.md explains the entries.
+# Three nodes. docs/deployment.md explains the entries.
 apiVersion: v1
 kind: Service
 metadata:

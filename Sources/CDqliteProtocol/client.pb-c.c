@@ -4399,7 +4399,7 @@ const ProtobufCMessageDescriptor dqlite__weight_request__descriptor =
   (ProtobufCMessageInit) dqlite__weight_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[7] =
+static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[8] =
 {
   {
     "code",
@@ -4485,11 +4485,24 @@ static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "is_safe_to_log",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__FailureResponse, is_safe_to_log),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   4,   /* field[4] = awaited_write_lock */
   0,   /* field[0] = code */
   6,   /* field[6] = failed_statement */
+  7,   /* field[7] = is_safe_to_log */
   3,   /* field[3] = leader_address */
   1,   /* field[1] = message */
   2,   /* field[2] = outcome */
@@ -4498,7 +4511,7 @@ static const unsigned dqlite__failure_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__failure_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 0, 8 }
 };
 const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
 {
@@ -4508,7 +4521,7 @@ const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
   "Dqlite__FailureResponse",
   "dqlite",
   sizeof(Dqlite__FailureResponse),
-  7,
+  8,
   dqlite__failure_response__field_descriptors,
   dqlite__failure_response__field_indices_by_name,
   1,  dqlite__failure_response__number_ranges,

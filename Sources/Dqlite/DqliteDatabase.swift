@@ -8,9 +8,12 @@ import Synchronization
 ///
 /// It is a service that runs a node, applies migrations, and sends statements to the current leader:
 /// ```swift
+/// DqliteDatabase.prepareProcess()
 /// let database = DqliteDatabase("bookmarks", configuration: .environment(), migrations: Migrations.all)
-/// try await ServiceGroup(services: [database, server], gracefulShutdownSignals: [.sigterm], logger: logger).run()
+/// try await database.run { try await server.run() }
 /// ```
+/// You can also add it to a `ServiceGroup`, before the services that use it.
+///
 /// With the default configuration, the node runs alone and keeps its data in the directory `data`. Several databases
 /// can share a node; see ``database(named:migrations:file:line:)``. When the service shuts down, a leader first
 /// transfers its leadership to another node.
@@ -28,7 +31,7 @@ public final class DqliteDatabase: Service {
     private let migrations: DqliteMigrations
     private let readiness: Readiness<Void>
     private let wasRun = Atomic(false)
-    private let logger: Logger
+    let logger: Logger
 
     /// Creates a database with a node of its own. The initializer has no side effects; ``run()`` starts the node.
     ///
@@ -95,8 +98,8 @@ public final class DqliteDatabase: Service {
     /// ```swift
     /// let bookmarks = try await database.reading(.local(after: token)).recentBookmarks(since: date)
     /// ```
-    /// You can create one for each request, and need neither run nor close it. Writes and transactions still run on the
-    /// leader.
+    /// You can create one for each request, and need neither run nor close it. It also applies to `read`. Writes and
+    /// other transactions still run on the leader.
     public func reading(_ consistency: DqliteCallOptions.ReadConsistency) -> DqliteDatabase {
         DqliteDatabase(self, client: self.client.reading(consistency))
     }
@@ -234,7 +237,7 @@ public final class DqliteDatabase: Service {
                 while let hasNodeStopped = try await group.next(), !hasNodeStopped {}
                 group.cancelAll()
             }
-            self.readiness.fail(DqliteError(.clientIsShutDown, message: "the database has stopped"))
+            self.readiness.fail(DqliteError(.clientIsShutDown, reason: "the database has stopped"))
         } catch {
             // The full description contains SQL, but only that of the program's own migrations.
             self.logger.critical("The database has failed", metadata: ["error": "\(String(reflecting: error))"])
@@ -326,7 +329,7 @@ extension DqliteDatabase: DqliteQueryable {
         guard !hasEnded else { return }
         throw DqliteError(
             Task.isCancelled ? .cancelled : .noLeader,
-            message:
+            reason:
                 "the migrations are not applied yet; they need run(), a leader, and a copy that has joined its cluster",
             file: file, line: line)
     }

@@ -102,7 +102,7 @@ final class LocalTransport: LinkTransport {
             if let response = self.start(job, in: nil) { _ = self.end(job, in: nil) { self.deliver(response, to: $0) } }
         case .success(.wait): self.failDeadlocks()
         case .success(.reject(let error)): self.reject(request.id, error)
-        case .success(.violation(let reason)): self.close(DqliteError(.protocolViolation, message: reason))
+        case .success(.violation(let reason)): self.close(DqliteError(.protocolViolation, reason: reason))
         }
     }
 
@@ -218,7 +218,7 @@ final class LocalTransport: LinkTransport {
             return sink
         }
         guard !sink.session.isOver else {
-            let error = DqliteError(.connectionClosed, message: "the node closed the session")
+            let error = DqliteError(.connectionClosed, reason: "the node closed the session")
             self.state.withLock { $0.calls[job.id]?.reply }?.fail(error)
             self.close(error)
             return nil

@@ -31,7 +31,18 @@ extension DqliteQueryable {
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         throw DqliteError(
-            .invalidQuery, message: "\(Self.self) does not implement withTransaction", file: file, line: line)
+            .invalidQuery, reason: "\(Self.self) does not implement withTransaction", file: file, line: line)
+    }
+}
+
+extension DqliteTransaction {
+    /// Runs several statements in order, and returns the result of each. If one fails, the later ones may still run.
+    @available(*, deprecated, message: "Add the statements to a 'DqliteBatch', which runs all of them or none.")
+    @discardableResult
+    public func execute(
+        _ queries: [DqliteQuery], options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) -> [DqliteExecuteResult] {
+        try await self.pipeline(queries, options: options, file: file, line: line)
     }
 }
 

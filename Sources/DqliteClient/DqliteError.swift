@@ -105,6 +105,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         var code: Code
         var outcome: Outcome
         var message: String?
+        /// The part of the message that the library has worded, without values or SQL.
+        var reason: String?
         var server: ServerInfo?
         var leaderHint: DqliteAddress?
         var underlyingError: (any Error)?
@@ -136,6 +138,20 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
             Content(
                 code: code, outcome: outcome, message: message, server: server, leaderHint: leaderHint,
                 underlyingError: underlyingError, sql: sql, file: file, line: line))
+    }
+
+    /// Creates an error whose ``description`` has `reason`, which therefore must not contain values or SQL.
+    ///
+    /// - Parameter message: The whole message, if it says more than `reason`.
+    package init(
+        _ code: Code, outcome: Outcome = .notCommitted, reason: String?, message: String? = nil,
+        server: ServerInfo? = nil, leaderHint: DqliteAddress? = nil, underlyingError: (any Error)? = nil,
+        sql: String? = nil, file: String = #fileID, line: Int = #line
+    ) {
+        self.backing = Backing(
+            Content(
+                code: code, outcome: outcome, message: message ?? reason, reason: reason, server: server,
+                leaderHint: leaderHint, underlyingError: underlyingError, sql: sql, file: file, line: line))
     }
 
     /// The kind of the error.
@@ -174,19 +190,26 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
             ?? (self.underlyingError as? DqliteError)?.securityProblem
     }
 
-    /// The code, the result code, the outcome, and the source location, without SQL or data. If a constraint was
-    /// violated, a column cannot be decoded, or a table, a column, a function, a collation, or a module is missing, its
-    /// name is included. So is a problem with TLS or with permissions.
+    /// The reasons of this error and of those that have caused it.
+    private var explanation: String? {
+        // These messages of SQLite, and of older nodes, contain only names.
+        let hasOnlyNames =
+            self.violatedConstraint != nil || [.missingName, .notAuthorized, .requiresTLS].contains(self.cause)
+        let inner =
+            (self.underlyingError as? DqliteError)?.explanation ?? (self.underlyingError as? TLSFailure)?.description
+            ?? (self.underlyingError as? DqliteDecodingError)?.description
+        guard let own = self.content.reason ?? (hasOnlyNames ? self.server?.message : nil) else { return inner }
+        return inner.map { $0 == own ? own : "\(own): \($0)" } ?? own
+    }
+
+    /// The code, the result code, the outcome, the source location, and every message that the client or the node has
+    /// worded. It can name tables, columns, constraints, and databases, but contains no values and no SQL.
+    ///
+    /// The messages of SQLite, of triggers, and of your own code can quote both, so only ``debugDescription`` has them.
     public var description: String {
         var text = "DqliteError(\(self.code)"
-        if let server = self.server {
-            text += " \(server.resultCodeName ?? "\(server.extendedResultCode)")"
-            if self.violatedConstraint != nil || self.cause == .missingName { text += ": \(server.message)" }
-        }
-        if let column = (self.underlyingError as? DqliteDecodingError)?.columnName, !column.isEmpty {
-            text += ": column \(column)"
-        }
-        if let problem = self.securityProblem { text += ": \(problem)" }
+        if let server = self.server { text += " \(server.resultCodeName ?? "\(server.extendedResultCode)")" }
+        if let explanation = self.explanation { text += ": \(explanation)" }
         if self.outcome != .notCommitted { text += ", outcome: \(self.outcome)" }
         return text + " at \(self.file):\(self.line))"
     }

@@ -98,7 +98,7 @@ extension DqliteRowSequence {
         guard let element = try await iterator.atMostOne(of: query, file: file, line: line, decode) else {
             throw iterator.within(
                 DqliteError(
-                    .noRow, outcome: iterator.outcome, message: "the statement returned no row", sql: query.sql,
+                    .noRow, outcome: iterator.outcome, reason: "the statement returned no row", sql: query.sql,
                     file: file, line: line))
         }
         return element
@@ -125,7 +125,7 @@ extension DqliteRowSequence.AsyncIterator {
         if !query.onlyReads { while try await self.next() != nil {} }
         throw self.within(
             DqliteError(
-                .severalRows, outcome: self.outcome, message: "the statement returned more than one row",
+                .severalRows, outcome: self.outcome, reason: "the statement returned more than one row",
                 sql: query.sql, file: file, line: line))
     }
 }

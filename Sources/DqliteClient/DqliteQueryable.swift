@@ -71,12 +71,9 @@ extension DqliteQueryable {
 
     /// Runs `body` in a transaction. Commits the transaction if `body` returns, and rolls it back if `body` throws.
     ///
-    /// ```swift
-    /// try await client.withTransaction { transaction in
-    ///     try await transaction.execute("UPDATE account SET balance = balance - \(amount) WHERE id = \(from)")
-    ///     try await transaction.execute("UPDATE account SET balance = balance + \(amount) WHERE id = \(to)")
-    /// }
-    /// ```
+    /// Prefer ``write(timeout:file:line:_:)``, which survives a failover. Use this function if `body` must run at most
+    /// once, or must see only committed rows.
+    ///
     /// Run all statements in `body` on `transaction`, because no other session can write until the transaction ends. If
     /// you call `withTransaction` on `transaction`, it creates a savepoint. If the inner closure throws, the outer
     /// closure can catch the error and continue.

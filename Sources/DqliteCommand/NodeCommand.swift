@@ -44,16 +44,10 @@ struct NodeCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        // Hooks send SIGHUP after renewing a certificate or rotating a log. The node rereads its files by itself.
-        signal(SIGHUP, SIG_IGN)
-        // The reader of the log may end before the node has opened its first socket.
-        signal(SIGPIPE, SIG_IGN)
-        Self.raiseDescriptorLimit()
-        DqliteNode.limitSQLiteMemory(to: self.settings.node.storage.maximumSQLMemory)
+        DqliteNode.prepareProcess(for: self.settings.node, installsLogHandler: true)
         // With fewer event loops, concurrent requests share more system calls. Databases and the log have their own
         // threads.
         NIOSingletons.groupLoopCountSuggestion = max(1, System.coreCount / 2)
-        DqliteLogOutput.bootstrap()
         var logger = Logger(label: "dqlite")
         if let level = self.settings.logLevel { logger.logLevel = level }
         self.settings.logWarnings(to: logger)
@@ -70,23 +64,6 @@ struct NodeCommand: AsyncParsableCommand {
             DqliteLogOutput.standardError.write("dqlite: \(error)\n")
             throw ExitCode.failure
         }
-    }
-
-    /// Allows this process to open as many files as the system permits. The usual limit of 1024 is too low for many
-    /// connections and databases.
-    private static func raiseDescriptorLimit() {
-        var limit = rlimit()
-        #if canImport(Glibc)
-            let files = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
-        #else
-            let files = RLIMIT_NOFILE
-        #endif
-        guard getrlimit(files, &limit) == 0 else { return }
-        #if canImport(Darwin)
-            limit.rlim_max = min(limit.rlim_max, rlim_t(OPEN_MAX))
-        #endif
-        limit.rlim_cur = limit.rlim_max
-        _ = setrlimit(files, &limit)
     }
 
     static var environment: [String: String] {

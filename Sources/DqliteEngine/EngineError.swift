@@ -14,11 +14,19 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     package var failedStatement = 0
     /// The database that could not be opened because this node does not have it. Its data may be old (rule 6).
     package var missingDatabase: String?
+    /// Whether the message includes one of SQLite or of an application, which can quote values and SQL.
+    package var mayQuote = false
 
     public init(code: UInt64, message: String, outcome: WriteOutcome = .notCommitted) {
         self.code = code
         self.message = message
         self.outcome = outcome
+    }
+
+    /// Creates an error whose message may quote values and SQL.
+    package init(code: UInt64, quoting message: String, outcome: WriteOutcome = .notCommitted) {
+        self.init(code: code, message: message, outcome: outcome)
+        self.mayQuote = true
     }
 
     public var description: String { "\(self.message) (\(self.code))" }

@@ -70,7 +70,7 @@ public final class DqliteTestCluster: Sendable {
         configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void,
         _ body: (DqliteTestCluster) async throws -> Value
     ) async throws -> Value {
-        guard count > 0 else { throw DqliteError(.invalidConfiguration, message: "a cluster needs at least one node") }
+        guard count > 0 else { throw DqliteError(.invalidConfiguration, reason: "a cluster needs at least one node") }
         let directory = FileManager.default.temporaryDirectory.appendingPathComponent(
             "dqlite-cluster-\(UUID().uuidString)"
         ).path
@@ -169,7 +169,7 @@ public final class DqliteTestCluster: Sendable {
         if let database = self.state.withLock({ $0.nodes[id] == nil ? nil : $0.databases[id] }) { return database }
         throw DqliteError(
             .invalidConfiguration,
-            message: self.program == nil
+            reason: self.program == nil
                 ? "the nodes have no databases; start the cluster with withDatabases" : "node \(id) is not running")
     }
 

@@ -4,6 +4,8 @@ public struct DqliteBindings: Hashable, Sendable {
     public private(set) var values: [DqliteValue]
     /// The reason why the statement cannot be sent, or `nil` if it can be sent.
     package private(set) var problem: String?
+    /// The same without values, for the description of an error.
+    package private(set) var reason: String?
     /// The meanings of some of the values, with their indexes.
     package private(set) var types: [(index: Int, type: TypedText)] = []
 
@@ -43,7 +45,9 @@ public struct DqliteBindings: Hashable, Sendable {
     ///
     /// - Parameter source: The origin of the values, for the error message.
     package mutating func append(contentsOf other: DqliteBindings, from source: String) {
-        if let problem = other.problem { self.note("in \(source): \(problem)") }
+        if let reason = other.reason, let problem = other.problem {
+            self.note("in \(source): \(reason)", withData: "in \(source): \(problem)")
+        }
         self.types += other.types.map { ($0.index + self.count, $0.type) }
         self.values += other.values
     }
@@ -52,14 +56,24 @@ public struct DqliteBindings: Hashable, Sendable {
     package mutating func noteLast(as type: TypedText) { self.types.append((self.count - 1, type)) }
 
     /// Records why the statement cannot be sent. Only the first reason is kept.
-    package mutating func note(_ problem: String) { self.problem = self.problem ?? problem }
+    ///
+    /// - Parameter problem: A longer form of `reason` that may contain values.
+    package mutating func note(_ reason: String, withData problem: String? = nil) {
+        if self.problem == nil { (self.reason, self.problem) = (reason, problem ?? reason) }
+    }
 
     /// Records that SQLite cannot store the value of the next parameter. The statement fails with
     /// ``DqliteError/Code-swift.struct/invalidQuery``.
     ///
     /// - Parameter reason: A description of the problem, which becomes part of the error's message.
     public mutating func appendUnencodable(_ reason: String) {
-        self.note("parameter \(self.values.count + 1): \(reason)")
+        self.appendInvalid("its type cannot encode the value", withData: reason)
+    }
+
+    /// Like ``appendUnencodable(_:)``, with a reason that contains no value.
+    package mutating func appendInvalid(_ reason: String, withData problem: String? = nil) {
+        let parameter = "parameter \(self.values.count + 1): "
+        self.note(parameter + reason, withData: parameter + (problem ?? reason))
         self.values.append(.null)
     }
 

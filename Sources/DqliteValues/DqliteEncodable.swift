@@ -34,7 +34,8 @@ extension FixedWidthInteger where Self: DqliteEncodable {
     /// Encodes the value as an INTEGER. The statement fails if the value is greater than `Int64.max`.
     public func encode(into bindings: inout DqliteBindings) {
         guard let value = Int64(exactly: self) else {
-            bindings.appendUnencodable("\(self) does not fit into SQLite's INTEGER, a signed 64-bit number")
+            let problem = "does not fit into SQLite's INTEGER, a signed 64-bit number"
+            bindings.appendInvalid("the number \(problem)", withData: "\(self) \(problem)")
             return
         }
         bindings.append(.integer(value))

@@ -58,7 +58,7 @@ import Testing
     }
 
     /// Rule 19. The application may also use SQLite, so the sources must not change SQLite's global settings. The only
-    /// exception is the memory limit of the `dqlite` program, because nothing else uses SQLite in its process.
+    /// exception is the memory limit, for which a program asks with `prepareProcess`.
     @Test func sourcesDoNotChangeSQLiteForTheProcess() throws {
         let functions = /sqlite3_(auto_extension|config|enable_shared_cache|(hard|soft)_heap_limit64|shutdown)\(/
         let files = try FileManager.default.subpathsOfDirectory(atPath: Repository.root + "/Sources")
@@ -70,7 +70,9 @@ import Testing
                 let call = text.firstMatch(of: functions)
                 #expect(call == nil, "\(file) calls \(call?.0 ?? "")")
             }
-            #expect(!text.contains("DqliteNode.limitSQLiteMemory(") || file.hasPrefix("DqliteCommand/"))
+            #expect(!text.contains(".limitSQLiteMemory(to: ") || file.hasSuffix("/DqliteNode+Process.swift"))
+            let callers = ["DqliteCommand/NodeCommand.swift", "Dqlite/DqliteDatabase+Program.swift"]
+            #expect(!text.contains("DqliteNode.prepareProcess(") || callers.contains(file))
         }
     }
 }

@@ -1,4 +1,4 @@
-// Sends the example request from CONTRIBUTING.md to a node. Usage: client HOST:PORT
+// Sends the example request from docs/changing-the-protocol.md to a node. Usage: client HOST:PORT
 #include <dqlite-client.h>
 #include <stdio.h>
 

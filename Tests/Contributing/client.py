@@ -1,4 +1,4 @@
-"""Sends the request of CONTRIBUTING.md's example to a node: client.py HOST PORT"""
+"""Sends the request of docs/changing-the-protocol.md's example to a node: client.py HOST PORT"""
 
 import socket
 import sys

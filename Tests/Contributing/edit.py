@@ -1,4 +1,4 @@
-"""Applies the edits that CONTRIBUTING.md shows, and prints the paths of the edited files.
+"""Applies the edits that docs/changing-the-protocol.md shows, and prints the paths of the edited files.
 
 An edit is a block with the language `diff`. Its first line names the file. Unchanged lines say where the edit belongs, so
 together with the removed lines they must occur exactly once. `@@` separates several edits of a file.
@@ -10,7 +10,7 @@ import sys
 
 
 def fail(message):
-    sys.exit(f"error: CONTRIBUTING.md: {message}")
+    sys.exit(f"error: docs/changing-the-protocol.md: {message}")
 
 
 def apply(path, edit):
@@ -23,7 +23,8 @@ def apply(path, edit):
     path.write_text(text.replace(old, new) if old else new)
 
 
-blocks = re.findall(r"^```diff\n(.*?)^```$", pathlib.Path("CONTRIBUTING.md").read_text(), re.MULTILINE | re.DOTALL)
+page = pathlib.Path("docs/changing-the-protocol.md").read_text()
+blocks = re.findall(r"^```diff\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
 if not blocks:
     fail("the example is missing")
 for block in blocks:

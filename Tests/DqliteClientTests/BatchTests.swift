@@ -7,7 +7,7 @@ import Testing
     @Test func statementsAreSentBeforeResponsesArrive() async throws {
         let test = try await TestConnection(.protobuf)
         async let results = test.connection.withTransaction { transaction in
-            try await transaction.execute(["DELETE FROM a", "DELETE FROM b WHERE id = \(1)"])
+            try await transaction.pipeline(["DELETE FROM a", "DELETE FROM b WHERE id = \(1)"])
         }
         try await test.expect("BEGIN IMMEDIATE", done)
         let requests = [try await test.next(), try await test.next()]
@@ -25,7 +25,7 @@ import Testing
         let test = try await TestConnection(.protobuf)
         let task = Task {
             try await test.connection.withTransaction { transaction in
-                try await transaction.execute(["DELETE FROM a", "DELETE FROM b", "DELETE FROM c"])
+                try await transaction.pipeline(["DELETE FROM a", "DELETE FROM b", "DELETE FROM c"])
             }
         }
         try await test.expect("BEGIN IMMEDIATE", done)

@@ -31,6 +31,16 @@ struct DeprecatedTests {
     }
 
     @available(*, deprecated)
+    @Test func transactionRunsAnArrayOfStatements() async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: Copies.migrations) { _, database in
+            let results = try await database.write {
+                try await $0.execute(["DELETE FROM event", "DELETE FROM account"])
+            }
+            #expect(results.map(\.changes) == [0, 2])
+        }
+    }
+
+    @available(*, deprecated)
     @Test func settingsForward() {
         var configuration = DqliteNodeConfiguration(address: .hostname("node"), dataDirectory: "data")
         configuration.id += 1

@@ -117,8 +117,8 @@ struct ParameterComparisonTests {
                     try await $0.execute(limit).changes
                 }
                 #expect(found == [2, 3] && updated == 1)
-                let batch: [DqliteQuery] = ["DELETE FROM m WHERE -d > \(limit - 50)"]
-                #expect(try await transaction.execute(batch).map(\.changes) == [1])
+                let queries: [DqliteQuery] = ["DELETE FROM m WHERE -d > \(limit - 50)"]
+                #expect(try await transaction.pipeline(queries).map(\.changes) == [1])
             }
             // An assignment is no comparison, even if its column has the name of a result.
             try await database.execute(

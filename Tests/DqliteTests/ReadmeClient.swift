@@ -1,18 +1,26 @@
-// README.md shows this file, and `ReadmeTests` runs it.
-import DqliteClient
+// README.md shows parts of this file, and `ReadmeTests` runs the client.
+import Dqlite
 import Logging
 
-func countVisit(to page: String, seeds: [DqliteAddress]) async throws -> Int {
-    var settings = DqliteClientConfiguration(seeds: seeds, database: "visits")
-    settings.callTimeout = .seconds(30)  // For a call with all of its retries
-    settings.probeTimeout = .seconds(2)  // For connecting to a node, and asking it for the leader
-    settings.retry.initialBackoff = .milliseconds(20)  // The pause doubles after each attempt
-    settings.retry.maximumBackoff = .seconds(2)
-    return try await DqliteClient.withClient(configuration: settings, logger: Logger(label: "visits")) { client in
-        try await client.withTransaction(retry: .ifNotCommitted, options: .sharingCommits) { transaction in
+// swift-format-ignore
+func countNotes(seeds: [DqliteAddress]) async throws -> Int {
+    let settings = DqliteClientConfiguration(seeds: seeds, database: "notes")
+    return try await DqliteClient.withClient(configuration: settings, logger: Logger(label: "notes")) { client in
+        try await client.value("SELECT count(*) FROM note")
+    }
+}
+
+/// This is only compiled, because it changes the whole process. `scripts/test-start` runs it.
+func countVisit() async throws {
+    DqliteDatabase.prepareProcess()
+    let database = DqliteDatabase("site", configuration: .environment())
+    try await database.run {
+        let page = "/home"
+        try await database.write { transaction in
             try await transaction.execute("CREATE TABLE IF NOT EXISTS visit (page TEXT)")
             try await transaction.execute("INSERT INTO visit VALUES (\(page))")
-            return try await transaction.value("SELECT count(*) FROM visit WHERE page = \(page)")
         }
+        let count: Int = try await database.value("SELECT count(*) FROM visit WHERE page = \(page)")
+        print("This is visit \(count) of \(page)")
     }
 }

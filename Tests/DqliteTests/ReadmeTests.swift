@@ -5,16 +5,13 @@ import Testing
 
 @Suite(.timeLimit(.minutes(2)))
 struct ReadmeTests {
-    /// `scripts/service` compiles the service, so its code in README.md compiles, too.
-    @Test func readmeShowsProgramsThatRun() throws {
-        let files = [
-            "Examples/Service/Sources/Service/Service.swift", "Tests/DqliteTests/ReadmeClient.swift",
-            "schema/dqlite/client.proto",
-        ]
-        let page = try DocumentationPage("README.md")
-        let whole = page.examples.filter { $0.language == "proto" || $0.code.hasPrefix("import ") }
-        #expect(whole.count == files.count)
-        #expect(try Set(page.examples(in: ["swift", "proto"], missingFrom: files)).isDisjoint(with: whole))
+    /// `scripts/test-start` compiles the code of docs/start.md.
+    @Test func allCodeIsCompiled() throws {
+        let files = ["Tests/DqliteTests/ReadmeClient.swift", "schema/dqlite/client.proto", "docs/start.md"]
+        let page = DocumentationPage(
+            text: try DocumentationPage.read("README.md").replacing("import Dqlite\n", with: ""))
+        #expect(Set(page.examples.map(\.language)) == ["sh", "swift", "sql", "proto"])
+        #expect(try page.examples(in: ["swift", "sql", "proto"], missingFrom: files) == [])
     }
 
     @Test func readmeShowsUsesOfGeneratedCode() throws {
@@ -29,13 +26,16 @@ struct ReadmeTests {
         }
     }
 
-    @Test func clientCountsVisitsAcrossFailover() async throws {
+    @Test func clientCountsNotesAcrossFailover() async throws {
         try await DqliteTestCluster.with { cluster in
             let seeds = cluster.addresses
-            #expect(try await countVisit(to: "/", seeds: seeds) == 1)
+            let settings = DqliteClientConfiguration(seeds: seeds, database: "notes")
+            try await DqliteClient.withClient(configuration: settings, logger: Copies.logger) {
+                _ = try await $0.execute("CREATE TABLE note (text); INSERT INTO note VALUES ('a'), ('b')")
+            }
+            #expect(try await countNotes(seeds: seeds) == 2)
             try await cluster.kill(cluster.leader())
-            #expect(try await countVisit(to: "/", seeds: seeds) == 2)
-            #expect(try await countVisit(to: "/o'clock", seeds: seeds) == 1)
+            #expect(try await countNotes(seeds: seeds) == 2)
         }
     }
 }

@@ -16,9 +16,10 @@ struct ServiceGuideTests {
     }
 
     /// This is only compiled, because it changes the whole process. `ProcessEventTests` runs the same in `dqlite node`.
-    private func prepareProcess() {
-        DqliteLogOutput.bootstrap()
-        signal(SIGHUP, SIG_IGN)
+    private func serve(_ server: some Service, migrations: DqliteMigrations) async throws {
+        DqliteDatabase.prepareProcess()
+        let database = DqliteDatabase("bookmarks", configuration: .environment(), migrations: migrations)
+        try await database.run { try await server.run() }
     }
 
     @Test func examplesWork() async throws {

@@ -4,12 +4,13 @@ import TestSupport
 import Testing
 
 // swift-format-ignore
-/// Runs the examples of docs/swift.md. They are not formatted, because their lines must be those of the page.
+/// Runs the examples of three pages. They are not formatted, because their lines must be those of the pages.
 @Suite(.timeLimit(.minutes(2)))
 struct SwiftGuideTests {
-    @Test func pageShowsOnlyExamplesOfThisFile() throws {
-        let page = try DocumentationPage("docs/swift.md")
-        #expect(Set(page.examples.map(\.language)) == ["swift", "sql"])
+    @Test(arguments: ["docs/swift.md", "docs/transactions.md", "docs/values.md"])
+    func pageShowsOnlyExamplesOfThisFile(path: String) throws {
+        let page = try DocumentationPage(path)
+        #expect(Set(page.examples.map(\.language)).subtracting(["sql"]) == ["swift"])
         #expect(try page.examples(missingFrom: ["Tests/DqliteTests/SwiftGuideTests.swift"]) == [])
     }
 
@@ -96,20 +97,37 @@ struct SwiftGuideTests {
     @Test func orderIsStoredOnce() async throws {
         struct SoldOut: Error {}
         func order(_ item: Int, as number: Int, in database: some DqliteQueryable) async throws {
-            do {
-                try await database.withTransaction(retry: .ifNotCommitted, options: .sharingCommits) { transaction in
-                    try await transaction.execute("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
-                    let stock: Int = try await transaction.value("SELECT stock FROM item WHERE id = \(item)")
-                    guard stock > 0 else { throw SoldOut() }
-                    try await transaction.execute("UPDATE item SET stock = stock - 1 WHERE id = \(item)")
-                }
-            } catch let error as DqliteError where error.violatedConstraint == "sale.number" {
-                // An earlier attempt has already stored this order.
+            try await database.write { transaction in
+                try await transaction.execute("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
+                let stock: Int = try await transaction.value("SELECT stock FROM item WHERE id = \(item)")
+                guard stock > 0 else { throw SoldOut() }
+                try await transaction.execute("UPDATE item SET stock = stock - 1 WHERE id = \(item)")
             }
         }
         try await self.withDatabase { database in
-            for _ in 1...2 { try await order(1, as: 7, in: database) }
-            #expect(try await database.value("SELECT stock FROM item", as: Int.self) == 4)
+            try await order(1, as: 7, in: database)
+            let error = await #expect(throws: DqliteError.self) { try await order(1, as: 7, in: database) }
+            #expect(error?.violatedConstraint == "sale.number")
+            let (stock, sales) = try await database.read { transaction in
+                let stock: Int = try await transaction.value("SELECT sum(stock) FROM item")
+                return (stock, try await transaction.value("SELECT count(*) FROM sale", as: Int.self))
+            }
+            #expect(stock == 4 && sales == 1)
+        }
+    }
+
+    @Test func batchFindsTheParentOfEachChild() async throws {
+        try await self.withDatabase { database in
+            try await database.execute("CREATE TABLE line (id INTEGER PRIMARY KEY, sale INTEGER, text TEXT)")
+            try await database.execute("INSERT INTO sale (rowid, number, item) VALUES (40, 1, 1)")
+            let (number, item, texts) = (7, 1, ["gift", "express"])
+            var batch = DqliteBatch()
+            batch.add("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
+            for text in texts {
+                batch.add("INSERT INTO line (sale, text) SELECT rowid, \(text) FROM sale WHERE number = \(number)")
+            }
+            try await database.execute(batch)
+            #expect(try await database.values("SELECT sale FROM line", as: Int.self).collect() == [41, 41])
         }
     }
 

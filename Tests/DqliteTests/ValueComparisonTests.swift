@@ -4,7 +4,7 @@ import NIOCore
 import TestSupport
 import Testing
 
-/// Compares `=`, `<`, and sorting in SQL with those of Swift. The differences must be those that docs/swift.md lists.
+/// Compares `=`, `<`, and sorting in SQL with those of Swift. The differences must be those that docs/values.md lists.
 @Suite(.timeLimit(.minutes(3)))
 struct ValueComparisonTests {
     @Test func manualListsAllDifferences() async throws {
@@ -16,7 +16,7 @@ struct ValueComparisonTests {
             try await trial.texts()
             try await trial.dates()
             try await trial.uuids()
-            let listed = try DocumentationPage.table(after: "### Differences from Swift", in: "docs/swift.md")
+            let listed = try DocumentationPage.table(after: "### Differences from Swift", in: "docs/values.md")
             // Whether SQLite parses each number exactly depends on its version.
             let lenient = "`Double`, `Float`"
             for name in Set(trial.differences.keys).union(listed.map { $0[0] }).sorted() {

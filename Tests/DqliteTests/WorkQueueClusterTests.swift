@@ -95,7 +95,8 @@ struct WorkQueueClusterTests {
             #expect(try await counts.next() == 1)
 
             let misuses: [@Sendable (DqliteTransaction) async throws -> Void] = [
-                { try await $0.post(["a"]) }, { try await $0.execute(["DELETE FROM outbox", "SELECT 1"]) },
+                { try await $0.post(["a"]) },
+                { try await $0.insert(into: "outbox", columns: ["id", "text"], rows: [(9, "a")]) },
                 { _ = try await $0.connection.query("SELECT * FROM outbox") },
             ]
             for misuse in misuses {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import ProtocolGenerator
 
-/// Changes the protocol in a copy of the schema, with the steps that CONTRIBUTING.md describes: edit, check, generate,
+/// Changes the protocol in a copy of the schema, as docs/changing-the-protocol.md describes: edit, check, generate,
 /// and use.
 @Suite struct SchemaEvolutionTests {
     /// Runs `scripts/check-schema` on a copy.

@@ -19,7 +19,10 @@ struct Reader {
                 let (probe, acknowledged) = self.probe(using: &random)
                 let client = isLocal ? self.client.reading(.local(maximumLag: .zero)) : self.client
                 let start = ContinuousClock.now
-                let rows = try await self.run.tally.retrying { try await client.rows(of: probe) }
+                let inTransaction = isLocal && random.once(in: 2)
+                let rows = try await self.run.tally.retrying {
+                    try await inTransaction ? client.read { try await $0.rows(of: probe) } : client.rows(of: probe)
+                }
                 self.run.tally.record(.read, by: self.number, latency: isLocal ? nil : .now - start)
                 try self.check(rows, of: probe, from: acknowledged)
             }

@@ -64,10 +64,27 @@ package struct DocumentationPage: Sendable {
         text.split(separator: "\n").map { $0.drop { $0 == " " } }.filter { !$0.isEmpty }
     }
 
+    private struct Stale: Error, CustomStringConvertible { var description: String }
+
+    /// Throws unless the generated part of a page is `text`. With `DQLITE_RECORD=1`, rewrites that part instead.
+    package static func expect(_ text: String, in path: String) throws {
+        let (start, end) = ("<!-- generated -->\n", "<!-- /generated -->")
+        let page = try self.read(path)
+        guard let from = page.range(of: start), let to = page.range(of: end) else {
+            throw Stale(description: "\(path) has no generated part")
+        }
+        let expected = page.replacingCharacters(in: from.upperBound..<to.lowerBound, with: "\n" + text + "\n")
+        if ProcessInfo.processInfo.environment["DQLITE_RECORD"] == "1" {
+            return try expected.write(to: self.root.appending(path: path), atomically: true, encoding: .utf8)
+        }
+        if page != expected { throw Stale(description: "\(path) is stale; set DQLITE_RECORD=1 to rewrite it") }
+    }
+
+    private static let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        .deletingLastPathComponent()
+
     /// Returns the text of a file, whose path starts at the root of the repository.
     package static func read(_ path: String) throws -> String {
-        let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent()
-        return try String(contentsOf: root.appending(path: path), encoding: .utf8)
+        try String(contentsOf: self.root.appending(path: path), encoding: .utf8)
     }
 }

@@ -99,22 +99,28 @@ struct ReadClient: Sendable {
     }
 
     @Sendable private func readWithBound(_ random: inout SeededRandom) async {
-        await self.read(maximumLag: .milliseconds(random.once(in: 2) ? 100 : 1000))
+        await self.read(maximumLag: .milliseconds(random.once(in: 2) ? 100 : 1000), inTransaction: random.once(in: 2))
     }
 
     @Sendable private func readWithToken(_ random: inout SeededRandom) async {
         guard let other = Journal.lastEntry(ReadEvent.self, path: self.peers[random.below(self.peers.count)]),
             let token = other.token
         else { return }
-        let options = DqliteCallOptions(readConsistency: .local(maximumLag: Self.unlimitedLag, after: token))
+        let consistency = DqliteCallOptions.ReadConsistency.local(maximumLag: Self.unlimitedLag, after: token)
+        let (options, inTransaction) = (DqliteCallOptions(readConsistency: consistency), random.once(in: 2))
         await self.record(.localRead(maximumLag: Self.unlimitedLag, tokenVersion: other.version)) {
-            try await self.source.value(Self.version, as: Int.self, options: options)
+            guard inTransaction else {
+                return try await self.source.value(Self.version, as: Int.self, options: options)
+            }
+            return try await self.source.reading(consistency).read { try await $0.value(Self.version, as: Int.self) }
         }
     }
 
-    private func read(maximumLag: Duration) async {
+    private func read(maximumLag: Duration, inTransaction: Bool = false) async {
         await self.record(.localRead(maximumLag: maximumLag, tokenVersion: nil)) {
-            try await self.source.reading(.local(maximumLag: maximumLag)).value(Self.version, as: Int.self)
+            let source = self.source.reading(.local(maximumLag: maximumLag))
+            guard inTransaction else { return try await source.value(Self.version, as: Int.self) }
+            return try await source.read { try await $0.value(Self.version, as: Int.self) }
         }
     }
 

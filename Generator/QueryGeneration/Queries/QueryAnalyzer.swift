@@ -132,7 +132,7 @@ struct QueryAnalyzer {
             switch word {
             case "CREATE", "ALTER", "DROP", "REINDEX", "ANALYZE": "changes the schema; put it in a migration"
             case "BEGIN", "COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE":
-                "controls a transaction; use withTransaction in Swift"
+                "controls a transaction; use write or read in Swift"
             case "ATTACH", "DETACH": "is not supported, because a session has only one database"
             case "PRAGMA", "VACUUM", "EXPLAIN":
                 "is not a query; pass it to execute or query in Swift"

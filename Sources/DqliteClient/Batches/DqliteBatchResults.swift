@@ -12,7 +12,7 @@ public struct DqliteBatchResults: Sendable {
             guard let output, output.element.query.sql == statement.sql else {
                 throw DqliteError(
                     .invalidQuery, outcome: self.outputs.first?.outcome ?? .notCommitted,
-                    message: "the statement belongs to another batch", sql: statement.sql)
+                    reason: "the statement belongs to another batch", sql: statement.sql)
             }
             return try statement.decode(output)
         }
@@ -85,7 +85,7 @@ public struct DqliteBatchOutput: Sendable {
 
     private func error(_ code: DqliteError.Code, _ message: String, cause: (any Error)? = nil) -> DqliteError {
         DqliteError(
-            code, outcome: self.outcome, message: message, underlyingError: cause, sql: self.element.query.sql,
+            code, outcome: self.outcome, reason: message, underlyingError: cause, sql: self.element.query.sql,
             file: self.element.file, line: self.element.line)
     }
 }

@@ -90,6 +90,6 @@ extension DqliteBatch {
 extension DqliteBatch.Element {
     func checkedChanges() throws(DqliteError) -> Int? {
         guard let changes = self.requiredChanges, changes < 0 else { return self.requiredChanges }
-        throw DqliteError(.invalidQuery, message: "a statement cannot change \(changes) rows")
+        throw DqliteError(.invalidQuery, reason: "a statement cannot change \(changes) rows")
     }
 }

@@ -64,7 +64,7 @@ extension DqliteTransaction {
         let word = SQLScanner.tokens(of: query.sql).first ?? ""
         guard !Self.controlWords.contains(word), !SQLScanner(query.sql).hasSeveralStatements else {
             throw DqliteError(
-                .invalidQuery, message: "each element of a batch is one statement, and does not control transactions")
+                .invalidQuery, reason: "each element of a batch is one statement, and does not control transactions")
         }
         let before = try await self.value("SELECT total_changes()", as: Int64.self, options: options)
         var rows: [DqliteRow] = []
@@ -81,7 +81,7 @@ extension DqliteTransaction {
         if let required, Int64(required) != result.changes {
             throw DqliteError(
                 .unexpectedChanges,
-                message: "statement \(index + 1) of the batch has changed \(result.changes) rows instead of \(required)"
+                reason: "statement \(index + 1) of the batch has changed \(result.changes) rows instead of \(required)"
             )
         }
         return DqliteBatchOutput(result: result, rows: rows, element: element, outcome: outcome)

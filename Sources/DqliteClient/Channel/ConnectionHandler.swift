@@ -38,7 +38,7 @@ final class ConnectionHandler: ChannelInboundHandler {
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
-        self.closed(DqliteError(.connectionClosed, message: "the connection is closed"))
+        self.closed(DqliteError(.connectionClosed, reason: "the connection is closed"))
         self.context = nil
     }
 
@@ -91,13 +91,13 @@ final class ConnectionHandler: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        self.closed(DqliteError(.connectionClosed, message: "the node closed the connection"))
+        self.closed(DqliteError(.connectionClosed, reason: "the node closed the connection"))
         context.fireChannelInactive()
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         self.closed(
-            DqliteError(.connectionClosed, message: "the connection failed", underlyingError: error))
+            DqliteError(.connectionClosed, reason: "the connection failed", underlyingError: error))
     }
 
     /// The event loop's time, which tests can control.

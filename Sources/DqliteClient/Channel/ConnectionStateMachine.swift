@@ -153,26 +153,26 @@ package struct ConnectionLimits: Sendable {
 
 extension DqliteError {
     static func protocolViolation(_ message: String, underlying: (any Error)? = nil) -> DqliteError {
-        DqliteError(.protocolViolation, message: message, underlyingError: underlying)
+        DqliteError(.protocolViolation, reason: message, underlyingError: underlying)
     }
 
     package static func tooManyRequests(_ limit: Int) -> DqliteError {
-        DqliteError(.tooManyRequests, message: "\(limit) requests are already waiting on this connection")
+        DqliteError(.tooManyRequests, reason: "\(limit) requests are already waiting on this connection")
     }
 
     /// The error of a query with a row that is larger than the client accepts.
     package static func rowTooLarge(_ size: UInt64, limit: Int, mayWrite: Bool) -> DqliteError {
         DqliteError(
             .rowTooLarge, outcome: mayWrite ? .unknown : .notCommitted,
-            message: "a row needs \(size) bytes, but the limit is \(limit)")
+            reason: "a row needs \(size) bytes, but the limit is \(limit)")
     }
 
-    package static var sessionIsClosed: DqliteError { DqliteError(.connectionClosed, message: "the session is closed") }
+    package static var sessionIsClosed: DqliteError { DqliteError(.connectionClosed, reason: "the session is closed") }
 
     package static var resultNotRead: DqliteError {
         DqliteError(
             .resultNotRead,
-            message:
+            reason:
                 "the request would wait forever, because the same task is still reading a result on this connection; "
                 + "collect() the rows first, or use openSession()")
     }
@@ -182,7 +182,7 @@ extension DqliteError {
     ) -> DqliteError {
         DqliteError(
             .deadlineExceeded, outcome: wasSent && mayWrite ? .unknown : .notCommitted,
-            message: behindResult
+            reason: behindResult
                 ? "the request waited for an earlier result on this connection that was not read completely; collect() "
                     + "the rows first, or use openSession()"
                 : wasSent ? "the node did not respond in time" : "the request was not sent in time")

@@ -156,7 +156,7 @@ struct DqliteEncodingStateMachine: ConnectionStateMachine {
         self.nextDeadline = nil
         if let drainDeadline = self.current?.drainDeadline, drainDeadline <= now {
             self.closed(
-                DqliteError(.connectionClosed, message: "the node did not respond to an interrupt"), actions: &actions)
+                DqliteError(.connectionClosed, reason: "the node did not respond to an interrupt"), actions: &actions)
             return
         }
         let behindResult = self.current.map { $0.request.isResult && $0.hasResponse && $0.unread > 0 } ?? false

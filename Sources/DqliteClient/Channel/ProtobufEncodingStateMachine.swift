@@ -316,12 +316,12 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
             // A failure with request ID 0 means that the node rejects the connection.
             if envelope.requestID == 0 {
                 return DqliteError(
-                    .protocolViolation, message: "the node closed the connection: \(failure.message)", server: server)
+                    .protocolViolation, reason: "the node closed the connection: \(failure.message)", server: server)
             }
         }
         return DqliteError(
             .protocolViolation,
-            message: "received a response to request \(envelope.requestID), which is not waiting for one",
+            reason: "received a response to request \(envelope.requestID), which is not waiting for one",
             server: server)
     }
 
@@ -343,7 +343,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         for (id, request) in self.pending {
             if let drainDeadline = request.drainDeadline, drainDeadline <= now {
                 self.closed(
-                    DqliteError(.connectionClosed, message: "the node did not respond to a canceled request"),
+                    DqliteError(.connectionClosed, reason: "the node did not respond to a canceled request"),
                     actions: &actions)
                 return
             }

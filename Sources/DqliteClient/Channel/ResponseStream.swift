@@ -116,7 +116,7 @@ final class ResponseStream: Sendable {
         guard let body = try? await NIOThreadPool.singleton.runIfActive({ spooled.file.read(spooled.range) }) else {
             self.cancel()
             throw DqliteError(
-                .cancelled, message: Task.isCancelled ? nil : "cannot read the temporary file of the rows")
+                .cancelled, reason: Task.isCancelled ? nil : "cannot read the temporary file of the rows")
         }
         return [ResultPart(body: body, wireSize: spooled.wireSize)]
     }
@@ -129,7 +129,7 @@ final class ResponseStream: Sendable {
             if let end = state.end { return end.map { ([], nil) } }
             if let continuation {
                 guard state.waiter == nil else {
-                    return .failure(DqliteError(.rowsAlreadyRead, message: "another task is reading these rows"))
+                    return .failure(DqliteError(.rowsAlreadyRead, reason: "another task is reading these rows"))
                 }
                 state.waiter = continuation
             }

@@ -54,7 +54,7 @@ final class CallLimits: Sendable {
     }
 
     /// The number of reads, and that of writes, of a database that wait for their first response at the same time.
-    private static let maximumRequests = 64
+    static let maximumRequests = 64
     /// The number of sessions on a socket. Together with the reserve, this is what a node allows by default.
     static let maximumSessions = 256
     /// The number of further sessions, and that of further requests, for databases that have none.

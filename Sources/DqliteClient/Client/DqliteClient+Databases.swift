@@ -108,7 +108,7 @@ extension DqliteClient {
     private static func checkIsPlain(_ name: String, _ file: String, _ line: Int) throws(DqliteError) {
         guard name.utf8.starts(with: "file:".utf8) else { return }
         throw DqliteError(
-            .invalidConfiguration, message: "the name of a database must not begin with \"file:\"", file: file,
+            .invalidConfiguration, reason: "the name of a database must not begin with \"file:\"", file: file,
             line: line)
     }
 

@@ -197,7 +197,7 @@ extension DqliteClient: Service {
             self.board.note(error)
             leader.close(
                 DqliteError(
-                    .connectionClosed, message: "the leader did not respond to a liveness check", underlyingError: error
+                    .connectionClosed, reason: "the leader did not respond to a liveness check", underlyingError: error
                 ))
             return nil
         }
@@ -215,7 +215,7 @@ extension DqliteClient: Service {
                 while !Task.isCancelled, await self.isFollowed(leader.address) {
                     await self.board.eventLoop.wait(for: self.configuration.pollInterval * 2)
                 }
-                return .failure(DqliteError(.deadlineExceeded, message: "the leader did not respond in time"))
+                return .failure(DqliteError(.deadlineExceeded, reason: "the leader did not respond in time"))
             }
             defer { group.cancelAll() }
             return await group.next()

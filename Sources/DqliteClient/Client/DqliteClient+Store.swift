@@ -7,14 +7,14 @@ extension DqliteClient {
         do {
             let addresses = try await self.store?.servers().map(\.address) ?? []
             if addresses.isEmpty, self.board.addresses(seeds: self.configuration.seeds).isEmpty {
-                self.board.note(DqliteError(.invalidConfiguration, message: "the store and the seeds are both empty"))
+                self.board.note(DqliteError(.invalidConfiguration, reason: "the store and the seeds are both empty"))
             }
             return addresses
         } catch {
             if Task.isCancelled { return [] }
             self.logger.warning("Cannot read the store of servers", metadata: ["error": "\(error)"])
             self.board.note(
-                DqliteError(.invalidConfiguration, message: "cannot read the store", underlyingError: error))
+                DqliteError(.invalidConfiguration, reason: "cannot read the store", underlyingError: error))
             return []
         }
     }

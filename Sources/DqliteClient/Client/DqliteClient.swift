@@ -16,7 +16,7 @@ import Synchronization
 ///
 /// Calls wait for their turn, and continue through changes of the leader, until they time out. If the response to a
 /// write is lost, the client asks the leader for it, and runs the write again only if it was certainly not committed.
-/// `docs/swift.md` lists the cases in which an error still has the ``DqliteError/outcome-swift.property`` `unknown`.
+/// `docs/transactions.md` lists the cases in which an error has the ``DqliteError/outcome-swift.property`` `unknown`.
 public final class DqliteClient: DqliteQueryable {
     let configuration: DqliteClientConfiguration
     let dialer: Dialer
@@ -280,7 +280,7 @@ public final class DqliteClient: DqliteQueryable {
 
     func begin(_ options: DqliteCallOptions, onlyReads: Bool = false) throws(DqliteError) -> Attempts {
         try OpenTransaction.check(self, onlyReads: onlyReads)
-        if let problem = self.problem { throw DqliteError(.invalidConfiguration, message: problem) }
+        if let problem = self.problem { throw DqliteError(.invalidConfiguration, reason: problem) }
         let timeout = options.timeout ?? self.configuration.callTimeout
         return Attempts(
             deadline: options.context.deadline ?? self.now + TimeAmount(clamping: timeout),

@@ -74,12 +74,12 @@ final class LeaderBoard: Sendable {
         leader.retire()
     }
 
-    static var shutDown: DqliteError { DqliteError(.clientIsShutDown, message: "the client has stopped") }
+    static var shutDown: DqliteError { DqliteError(.clientIsShutDown, reason: "the client has stopped") }
 
     private var noLeader: DqliteError {
         let (isRunning, lastError) = self.state.withLock { ($0.isRunning, $0.lastError) }
         return DqliteError(
-            .noLeader, message: isRunning ? "no leader was found in time" : "the client is not running; call run()",
+            .noLeader, reason: isRunning ? "no leader was found in time" : "the client is not running; call run()",
             underlyingError: lastError)
     }
 

@@ -146,7 +146,7 @@ final class MemberConnection: Sendable {
     }
 
     private static var retired: DqliteError {
-        DqliteError(.connectionClosed, message: "the client closed its connections to the leader")
+        DqliteError(.connectionClosed, reason: "the client closed its connections to the leader")
     }
 
     private func release(_ connection: DqliteConnection) {

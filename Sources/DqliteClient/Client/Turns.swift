@@ -35,7 +35,7 @@ final class Turns: Sendable {
     }
 
     static let defaultTimeout = DqliteError(
-        .deadlineExceeded, message: "the call waited for its turn behind other calls")
+        .deadlineExceeded, reason: "the call waited for its turn behind other calls")
 
     /// Whether no call has a turn.
     var isIdle: Bool { self.state.withLock { $0.taken == 0 } }

@@ -185,7 +185,7 @@ struct ClusterSurvey: Sendable {
             return members.isEmpty ? nil : members.map(\.address).joined(separator: " and ")
         }
         // These voters still vote and have all their data, so they need no recovery.
-        let manual = #"See "A disk is full" in docs/operations.md."#
+        let manual = #"See "A disk is full" in docs/recovery.md."#
         if let full = failing(.cannotGrow) {
             return "The cluster serves no clients. Free some disk space on \(full). \(manual)"
         }
@@ -200,9 +200,9 @@ struct ClusterSurvey: Sendable {
                 + "an election, check that the nodes reach each other, and read their logs."
         }
         let start = "The cluster has no leader, because only \(able) of its \(voters.count) voters can vote. "
-        guard down.count >= missing else { return start + #"See "A majority is lost" in docs/operations.md."# }
+        guard down.count >= missing else { return start + #"See "A majority is lost" in docs/recovery.md."# }
         return start + "Start \(missing) of these: \(down.map(\.address).joined(separator: ", ")). "
-            + #"If they are lost forever, see "A majority is lost" in docs/operations.md."#
+            + #"If they are lost forever, see "A majority is lost" in docs/recovery.md."#
     }
 }
 

@@ -147,7 +147,7 @@ extension DqliteCluster {
         while true {
             let status = try await self.status()
             if status.leader != nil { return status }
-            guard ContinuousClock.now < end else { throw DqliteError(.noLeader, message: status.summary) }
+            guard ContinuousClock.now < end else { throw DqliteError(.noLeader, reason: status.summary) }
             try await Self.pause()
         }
     }
@@ -181,7 +181,7 @@ extension DqliteCluster {
     }
 
     fileprivate static func refusal(_ message: String) -> DqliteError {
-        DqliteError(.invalidConfiguration, message: message)
+        DqliteError(.invalidConfiguration, reason: message)
     }
 }
 

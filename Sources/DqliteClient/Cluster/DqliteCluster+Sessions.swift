@@ -34,7 +34,7 @@ extension DqliteCluster {
     @discardableResult
     public func endSession(_ id: String) async throws(DqliteError) -> Bool {
         guard let number = UInt64(id, radix: 16) else {
-            throw DqliteError(.invalidConfiguration, message: "\(id.debugDescription) is not the ID of a session")
+            throw DqliteError(.invalidConfiguration, reason: "\(id.debugDescription) is not the ID of a session")
         }
         var doubts = ""
         // Each engine numbers its sessions from another random start, so only one member knows the number.
@@ -45,7 +45,7 @@ extension DqliteCluster {
             doubts += "\n  \(address): \(Self.problem(error))"
         }
         guard doubts.isEmpty else {
-            throw DqliteError(.connectFailed, message: "no member that has responded has the session \(id)" + doubts)
+            throw DqliteError(.connectFailed, reason: "no member that has responded has the session \(id)" + doubts)
         }
         return false
     }
@@ -76,7 +76,7 @@ extension DqliteCluster {
         let errors = results.values.compactMap { if case .failure(let error) = $0 { error } else { nil } }
         if errors.count == results.count, let denial = errors.first(where: \.isDenied) { throw denial }
         return status.members.map { member in
-            (member.address, results[member.id] ?? .failure(DqliteError(.noLeader, message: member.problem)))
+            (member.address, results[member.id] ?? .failure(DqliteError(.noLeader, reason: member.problem)))
         }
     }
 

@@ -48,7 +48,7 @@ public struct DqliteCluster: Sendable {
         if let (one, other) = survey.conflict {
             throw DqliteError(
                 .invalidConfiguration,
-                message: "the nodes at \(one) and \(other) belong to different clusters; name the members of only one")
+                reason: "the nodes at \(one) and \(other) belong to different clusters; name the members of only one")
         }
         // A follower's list of members can be outdated, so the leader may name further ones.
         for _ in 0..<2 { await self.ask(survey.unasked, &survey) }
@@ -63,7 +63,7 @@ public struct DqliteCluster: Sendable {
         if let status = survey.status { return status }
         let causes = self.addresses.map { "\n  \($0): \(survey.failures[$0] ?? "it is not in a cluster yet")" }
         let summary = survey.isDenied ? "the cluster does not admit this client" : "no member of a cluster responds"
-        throw DqliteError(.connectFailed, message: summary + causes.joined())
+        throw DqliteError(.connectFailed, reason: summary + causes.joined())
     }
 
     /// Adds the answers from these addresses to a survey, in the order of the addresses.

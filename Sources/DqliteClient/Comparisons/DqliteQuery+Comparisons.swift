@@ -14,7 +14,7 @@ extension DqliteQuery {
         guard self.bindings.count <= valueCount || SQLScanner(self.sql).hasSeveralStatements else { return nil }
         var parser = ComparisonParser(tokens, self.bindings)
         let pieces = parser.parse().pieces
-        if let problem = parser.rules.problem { throw DqliteError(.invalidQuery, message: problem) }
+        if let problem = parser.rules.problem { throw DqliteError(.invalidQuery, reason: problem) }
         guard parser.rules.hasChanged else { return nil }
         var query = DqliteQuery(unsafeSQL: "", isReadOnly: self.isReadOnly)
         for piece in pieces {

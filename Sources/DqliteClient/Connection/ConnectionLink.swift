@@ -123,11 +123,11 @@ extension ConnectionLink {
         to address: DqliteAddress, configuration: DqliteConnectionConfiguration,
         eventLoopGroup: any EventLoopGroup, logger: Logger, telemetry: Telemetry? = Telemetry(), floor: ReadFloor? = nil
     ) async throws(DqliteError) -> ConnectionLink {
-        if let problem = configuration.problem { throw DqliteError(.invalidConfiguration, message: problem) }
+        if let problem = configuration.problem { throw DqliteError(.invalidConfiguration, reason: problem) }
         let timeout = TimeAmount(clamping: configuration.connectTimeout)
         let context: TLSContext?
         do { context = try configuration.tls.map(TLSCredentials.context) } catch {
-            throw DqliteError(.invalidConfiguration, message: "\(error)", underlyingError: error)
+            throw DqliteError(.invalidConfiguration, reason: "\(error)", underlyingError: error)
         }
         let connected = Connector(timeout: timeout, dial: configuration.dial).connect(
             to: address, on: eventLoopGroup.next())
@@ -151,7 +151,7 @@ extension ConnectionLink {
         future.whenComplete { result in
             completion.complete(
                 result.mapError { error in
-                    DqliteError(.connectFailed, message: "cannot connect to \(address)", underlyingError: error)
+                    DqliteError(.connectFailed, reason: "cannot connect to \(address)", underlyingError: error)
                 })
         }
         return try await completion.wait(onCancel: { connected.whenSuccess { $0.close(promise: nil) } }).get()

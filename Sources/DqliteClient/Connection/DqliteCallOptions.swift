@@ -118,6 +118,8 @@ struct CallContext: Hashable, Sendable {
     var overlapsBegin = false
     /// Whether the call begins a transaction that cannot write.
     var isReadOnly = false
+    /// Whether that transaction has the read consistency of a query, instead of always running on the leader.
+    var followsReadConsistency = false
     /// Whether the write already has the protection of its ``WorkerRun``.
     var isProtected = false
     /// Whether the call already has a span and counts in the metrics.

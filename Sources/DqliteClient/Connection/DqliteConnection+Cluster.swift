@@ -155,7 +155,7 @@ extension DqliteConnection {
     ) async throws(DqliteError) -> [String] {
         guard let response = try await self.askIfSupported(ListDatabasesRequest(), options, file, line) else {
             throw DqliteError(
-                .invalidQuery, message: "the node is too old to list its databases", file: file, line: line)
+                .invalidQuery, reason: "the node is too old to list its databases", file: file, line: line)
         }
         return response.names
     }
@@ -204,7 +204,7 @@ extension DqliteServer {
         guard let address = DqliteAddress(server.address), let role = DqliteRole(server.role) else {
             throw DqliteError(
                 .protocolViolation,
-                message: "server \(server.serverID) has an invalid address or role: \(server.address), \(server.role)",
+                reason: "server \(server.serverID) has an invalid address or role: \(server.address), \(server.role)",
                 file: file, line: line)
         }
         self.init(id: server.serverID, address: address, role: role)

@@ -40,7 +40,7 @@ extension DqliteConnection {
                 guard isLast else { throw error.with(outcome: .notCommitted) }
                 throw error.server == nil ? error.with(outcome: .unknown) : error
             }
-            throw DqliteError(.invalidQuery, message: "an import needs the protobuf encoding, and a newer leader")
+            throw DqliteError(.invalidQuery, reason: "an import needs the protobuf encoding, and a newer leader")
         }
     }
 
@@ -129,7 +129,7 @@ private final class ImportedFile: Sendable {
     }
 
     private static func failure(_ path: String, _ reason: String) -> DqliteError {
-        DqliteError(.invalidConfiguration, message: "cannot import \(path): \(reason)")
+        DqliteError(.invalidConfiguration, reason: "cannot import \(path): \(reason)")
     }
 }
 

@@ -133,11 +133,11 @@ public final class DqliteConnection: DqliteQueryable {
                 requester.post(CloseSessionRequest())
                 throw error
             }
-            link.close(DqliteError(.connectionClosed, message: "the database could not be opened"))
+            link.close(DqliteError(.connectionClosed, reason: "the database could not be opened"))
             guard error.code == .connectionClosed, link.encoding == .protobuf else { throw error }
             throw DqliteError(
                 .connectionClosed,
-                message:
+                reason:
                     "the node closed the connection without a response; a C dqlite node does this because it supports "
                     + "only the dqlite encoding", underlyingError: error)
         }
@@ -228,7 +228,7 @@ public final class DqliteConnection: DqliteQueryable {
     public func close() async {
         guard !self.isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         if self.link.endSession() {
-            self.link.close(DqliteError(.connectionClosed, message: "the connection was closed"))
+            self.link.close(DqliteError(.connectionClosed, reason: "the connection was closed"))
             try? await self.link.closeFuture.get()  // The channel is closed even after an error.
         } else {
             // Other sessions use the channel. If this request fails, the session ends when the channel closes.
@@ -240,7 +240,7 @@ public final class DqliteConnection: DqliteQueryable {
     package func drop() {
         guard !self.isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         if self.link.endSession() {
-            self.link.close(DqliteError(.connectionClosed, message: "the connection was closed"))
+            self.link.close(DqliteError(.connectionClosed, reason: "the connection was closed"))
         } else if self.sessionID != 0 {
             self.requester.post(CloseSessionRequest())
         }
@@ -405,7 +405,7 @@ public final class DqliteConnection: DqliteQueryable {
 
     func checkOpen() throws(DqliteError) {
         if self.isClosed.load(ordering: .acquiring) {
-            throw DqliteError(.connectionClosed, message: "the connection was closed")
+            throw DqliteError(.connectionClosed, reason: "the connection was closed")
         }
     }
 }

@@ -141,14 +141,14 @@ public final class DqlitePreparedStatement: Sendable {
 
     private func check(_ bindings: DqliteBindings) throws(DqliteError) -> [Value] {
         if self.isClosed.load(ordering: .acquiring) {
-            throw DqliteError(.connectionClosed, message: "the statement was closed")
+            throw DqliteError(.connectionClosed, reason: "the statement was closed")
         }
         try self.connection.checkOpen()
         // dqlite treats missing values as NULL and ignores extra ones. Both would hide a mistake.
         guard bindings.count == self.parameterCount else {
             throw DqliteError(
                 .invalidQuery,
-                message: "the statement has \(self.parameterCount) parameters, but \(bindings.count) values were given")
+                reason: "the statement has \(self.parameterCount) parameters, but \(bindings.count) values were given")
         }
         return try bindings.protocolValues()
     }
@@ -227,7 +227,7 @@ extension DqliteTransaction {
     ) async throws -> Value {
         guard self.snapshot == nil else {
             throw DqliteError(
-                .invalidQuery, message: "a live query cannot use prepared statements; pass the SQL to query instead",
+                .invalidQuery, reason: "a live query cannot use prepared statements; pass the SQL to query instead",
                 sql: sql, file: file, line: line)
         }
         do throws(DqliteError) { try self.state.check() } catch { throw error.at(file: file, line: line, sql: sql) }

@@ -25,7 +25,7 @@ extension DqliteError {
             outcome = request.mayWrite && isInDoubt ? .unknown : .notCommitted
         }
         self.init(
-            code, outcome: outcome, message: failure.message,
+            code, outcome: outcome, reason: failure.isSafeToLog ? failure.message : nil, message: failure.message,
             server: ServerInfo(extendedResultCode: failure.code, message: failure.message),
             leaderHint: DqliteAddress(failure.leaderAddress))
         if failure.unknownRequest { self = self.with(cause: .unknownRequest) }
@@ -48,7 +48,7 @@ extension DqliteError {
             failure.awaitedWriteLock
             ? .writeLockIsHeld.with(outcome: self.outcome)
             : DqliteError(
-                .deadlineExceeded, outcome: self.outcome, message: "the node did not finish in time",
+                .deadlineExceeded, outcome: self.outcome, reason: "the node did not finish in time",
                 server: self.server)
     }
 
@@ -56,6 +56,6 @@ extension DqliteError {
     static var writeLockIsHeld: DqliteError {
         let message = "database is locked: other sessions were writing until the call timed out"
         return DqliteError(
-            .sqlite, message: message, server: ServerInfo(extendedResultCode: FailureCode.busy, message: message))
+            .sqlite, reason: message, server: ServerInfo(extendedResultCode: FailureCode.busy, message: message))
     }
 }

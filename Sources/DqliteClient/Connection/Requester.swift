@@ -135,7 +135,7 @@ struct Requester: Sendable {
         guard message.lowestRevision > 0, try await !self.nodeReadsRevisions() else { return }
         throw DqliteError(
             .invalidQuery,
-            message: "the statement has more than 255 parameters, which this version of C dqlite does not support")
+            reason: "the statement has more than 255 parameters, which this version of C dqlite does not support")
     }
 
     /// Returns whether the node reads the revision of requests. Versions of C dqlite before 1.15 ignore it.
@@ -159,7 +159,7 @@ struct Requester: Sendable {
         if self.link.encoding == .dqlite, SQLScanner.contains("RETURNING", in: origin.sql),
             !SQLScanner.onlyReads(origin.sql), try await !self.nodeReadsRevisions()
         {
-            throw DqliteError(.invalidQuery, message: "this version of C dqlite does not support RETURNING")
+            throw DqliteError(.invalidQuery, reason: "this version of C dqlite does not support RETURNING")
         }
         // The envelope's timeout covers the whole result. The configuration's timeout is meant for nodes that do not
         // respond, not for programs that read slowly, so the envelope contains only the timeout of the call.
@@ -240,12 +240,12 @@ struct Requester: Sendable {
         switch self.link.encoding {
         case .dqlite:
             guard consistency == nil else {
-                throw DqliteError(.invalidQuery, message: "the dqlite encoding does not support readConsistency")
+                throw DqliteError(.invalidQuery, reason: "the dqlite encoding does not support readConsistency")
             }
             do throws(WireEncodingError) {
                 try buffer.writeDqliteRequest(message, revision: revision)
             } catch {
-                throw DqliteError(.invalidQuery, message: "\(error)", underlyingError: error)
+                throw DqliteError(.invalidQuery, reason: "\(error)", underlyingError: error)
             }
         case .protobuf:
             var request = Request(
@@ -298,7 +298,7 @@ struct Requester: Sendable {
         guard buffer.readableBytes <= Self.maximumRequestSize + overhead else {
             throw DqliteError(
                 .invalidQuery,
-                message:
+                reason:
                     "the request has \(buffer.readableBytes) bytes, but nodes accept at most \(Self.maximumRequestSize)"
             )
         }
@@ -351,7 +351,7 @@ extension DqliteQuery {
 extension DqliteBindings {
     /// Returns the values as they are sent to the node. Throws an error if the statement cannot be sent.
     func protocolValues() throws(DqliteError) -> [Value] {
-        if let problem = self.problem { throw DqliteError(.invalidQuery, message: problem) }
+        if let problem = self.problem { throw DqliteError(.invalidQuery, reason: self.reason, message: problem) }
         return self.values.map { value in
             switch value {
             case .null: .null

@@ -138,7 +138,8 @@ extension DqliteClient {
             }
         } catch {
             throw DqliteError(
-                error.code, message: "migration \(migration.name) failed: \(error.message ?? "\(error.code)")",
+                error.code, reason: "migration \(migration.name) failed",
+                message: "migration \(migration.name) failed: \(error.message ?? "\(error.code)")",
                 server: error.server, leaderHint: error.leaderHint, underlyingError: error, sql: error.sql)
         }
     }
@@ -153,9 +154,8 @@ extension DqliteClient {
             query, as: ForeignKeyViolation.self, options: self.options(until: deadline))
         guard let violation else { return }
         let row = violation.rowID.map { "row \($0)" } ?? "a row"
-        throw DqliteError(
-            .invalidMigration,
-            message: "\(row) of \(violation.table) would refer to a missing row of \(violation.parent)")
+        let problem = "of \(violation.table) would refer to a missing row of \(violation.parent)"
+        throw DqliteError(.invalidMigration, reason: "a row \(problem)", message: "\(row) \(problem)")
     }
 
     private func options(until deadline: NIODeadline) -> DqliteCallOptions {

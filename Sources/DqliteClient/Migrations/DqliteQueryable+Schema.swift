@@ -20,7 +20,7 @@ extension DqliteQueryable {
         guard !differences.isEmpty else { return }
         throw DqliteError(
             .schemaMismatch,
-            message: "the database differs from the schema of this program: \(differences.joined(separator: "; "))",
+            reason: "the database differs from the schema of this program: \(differences.joined(separator: "; "))",
             file: file, line: line)
     }
 }

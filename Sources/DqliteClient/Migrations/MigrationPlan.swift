@@ -30,14 +30,14 @@ struct MigrationPlan {
         var names: Set<String> = []
         if let repeated = self.migrations.first(where: { !names.insert($0.name).inserted }) {
             throw DqliteError(
-                .invalidMigration, message: "two migrations are named \(repeated.name); rename one of them")
+                .invalidMigration, reason: "two migrations are named \(repeated.name); rename one of them")
         }
         guard let name = list.lastImported else { return }
         guard let last = self.migrations.firstIndex(where: { $0.name == name }) else {
             let similar = self.migrations.first { $0.name.hasPrefix(name) || name.hasPrefix($0.name) }
             throw DqliteError(
                 .invalidMigration,
-                message: "assumingApplied(through:) names \(name), but no migration has this name"
+                reason: "assumingApplied(through:) names \(name), but no migration has this name"
                     + (similar.map { "; did you mean \($0.name)?" } ?? ""))
         }
         self.imported = Array(self.migrations[...last])
@@ -68,7 +68,7 @@ struct MigrationPlan {
                 } else {
                     throw DqliteError(
                         .invalidMigration,
-                        message:
+                        reason:
                             "the database has applied migration \(applied.name) instead of \(migration.name); do not "
                             + "rename, remove, or reorder applied migrations, and give new ones names that sort last")
                 }
@@ -85,7 +85,7 @@ struct MigrationPlan {
         guard checksum != migration.checksum, checksum != migration.checksumBeforeConversion else { return }
         throw DqliteError(
             .invalidMigration,
-            message: "migration \(migration.name) has changed since it was applied; restore it, and put the change "
+            reason: "migration \(migration.name) has changed since it was applied; restore it, and put the change "
                 + "into a new migration")
     }
 

@@ -14,7 +14,7 @@ final class SharedMigrations: Sendable {
     private typealias Waiters = [Job: [ObjectIdentifier: Completion<Void>]]
 
     /// The largest number of unfinished jobs.
-    private static let limit = 1024
+    static let limit = 1024
 
     /// The waiters, or `nil` after the client has stopped.
     private let waiters = Mutex<Waiters?>([:])
@@ -50,7 +50,7 @@ final class SharedMigrations: Sendable {
             guard let count = waiters?.count else { throw LeaderBoard.shutDown }
             let isNew = waiters?[job] == nil
             guard !isNew || count < Self.limit else {
-                throw DqliteError(.tooManyRequests, message: "\(count) databases are being migrated; try again later")
+                throw DqliteError(.tooManyRequests, reason: "\(count) databases are being migrated; try again later")
             }
             waiters?[job, default: [:]][ObjectIdentifier(waiter)] = waiter
             return isNew

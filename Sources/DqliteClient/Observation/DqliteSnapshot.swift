@@ -33,7 +33,7 @@ public final class DqliteSnapshot: DqliteQueryable {
     ) async throws(DqliteError) -> DqliteRowSequence {
         guard self.summary.withLock({ $0 != nil }) else {
             throw DqliteError(
-                .transactionEnded, message: "a snapshot can be used only inside its closure", file: file, line: line)
+                .transactionEnded, reason: "a snapshot can be used only inside its closure", file: file, line: line)
         }
         var own = self.options
         (own.timeout, own.includesDeclaredTypes) = (options.timeout ?? own.timeout, options.includesDeclaredTypes)
@@ -64,9 +64,9 @@ public final class DqliteSnapshot: DqliteQueryable {
         throw Self.canOnlyRead.at(file: file, line: line)
     }
 
-    static var canOnlyRead: DqliteError { DqliteError(.invalidQuery, message: "a live query can only read") }
+    static var canOnlyRead: DqliteError { DqliteError(.invalidQuery, reason: "a snapshot can only read") }
 
-    /// Fails, because a snapshot can only read. Use `withReadOnlyTransaction`, whose queries read this snapshot.
+    /// Fails, because a snapshot can only read. Use `read`, whose queries read this snapshot.
     public func withTransaction<Value>(
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
@@ -74,7 +74,7 @@ public final class DqliteSnapshot: DqliteQueryable {
         guard options.context.isReadOnly else {
             throw DqliteError(
                 .transactionInProgress,
-                message: "a live query can only read; use withReadOnlyTransaction, or run the queries on the snapshot",
+                reason: "a snapshot can only read; use read, or run the queries on the snapshot",
                 file: file, line: line)
         }
         return try await body(

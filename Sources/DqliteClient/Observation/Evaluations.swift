@@ -4,15 +4,17 @@ import Synchronization
 /// Limits the live queries that run their closures at the same time, because each occupies a read connection of the
 /// node. A database without such a query can have a turn even if other databases use all that they may.
 final class Evaluations: Sendable {
+    static let limit = 16
+
     private let turns: Turns
     /// The databases whose live queries have a turn or wait for one, and the number of these queries.
     private let databases = Mutex<[String: (share: Turns.Share, users: Int)]>([:])
 
     init(eventLoop: any EventLoop) {
         self.turns = Turns(
-            limit: 16, reserve: 64, eventLoop: eventLoop,
+            limit: Self.limit, reserve: 64, eventLoop: eventLoop,
             timeout: DqliteError(
-                .deadlineExceeded, message: "the live query waited for its turn behind the closures of others"))
+                .deadlineExceeded, reason: "the live query waited for its turn behind the closures of others"))
     }
 
     /// Waits for a turn. Unless this throws, call ``release(in:)`` afterwards.

@@ -97,7 +97,7 @@ final class Observer<Value> {
         do throws(DqliteError) {
             _ = try self.client.begin(self.observation.options, onlyReads: true)
             guard self.client.configuration.connection.encoding == .protobuf else {
-                throw DqliteError(.invalidQuery, message: "the dqlite encoding does not support live queries")
+                throw DqliteError(.invalidQuery, reason: "the dqlite encoding does not support live queries")
             }
         } catch {
             throw error.at(file: self.observation.file, line: self.observation.line)
@@ -202,7 +202,7 @@ final class Observer<Value> {
         if await attempts.pause() { return }
         guard isCutOff else { throw error }
         throw DqliteError(
-            .noLeader, message: "the live query is cut off: no node could confirm in time that its data is current",
+            .noLeader, reason: "the live query is cut off: no node could confirm in time that its data is current",
             underlyingError: error, file: self.observation.file, line: self.observation.line)
     }
 

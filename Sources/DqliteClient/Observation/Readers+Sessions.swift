@@ -62,7 +62,7 @@ extension Readers {
             if Task.isCancelled { return LeaderBoard.shutDown }
             let hasMoved = checks >= Self.checksOfSubstitute && self.address().map { $0 != first.address } == true
             guard first.link.sessionCount > 1, !hasMoved else {
-                return DqliteError(.connectionClosed, message: "the client no longer needs the connection")
+                return DqliteError(.connectionClosed, reason: "the client no longer needs the connection")
             }
             do throws(DqliteError) {
                 _ = try await first.value("SELECT 1", as: Int.self, options: options)
@@ -71,7 +71,7 @@ extension Readers {
                 if error.isBusy { continue }
                 self.avoid(first.address)
                 return DqliteError(
-                    .connectionClosed, message: "\(first.address) cannot confirm that its data is current",
+                    .connectionClosed, reason: "\(first.address) cannot confirm that its data is current",
                     underlyingError: error)
             }
         }

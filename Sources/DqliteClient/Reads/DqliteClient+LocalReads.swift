@@ -13,7 +13,7 @@ extension DqliteClient {
     /// let titles = try await client.reading(.local).values("SELECT title FROM book", as: String.self)
     /// ```
     /// It shares the connections of this client, so you can create one for each request. You need neither run nor close
-    /// it. Writes and transactions still run on the leader.
+    /// it. It also applies to `read`. Writes and other transactions still run on the leader.
     public func reading(_ consistency: DqliteCallOptions.ReadConsistency) -> DqliteClient {
         DqliteClient(
             configuration: self.configuration, dialer: self.dialer, store: self.store, logger: self.logger,

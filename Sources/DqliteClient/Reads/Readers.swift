@@ -136,7 +136,7 @@ final class Readers: Sendable {
         let error =
             isSupported
             ? LeaderBoard.shutDown
-            : DqliteError(.connectFailed, message: "\(address) is too old for local reads and live queries; upgrade it")
+            : DqliteError(.connectFailed, reason: "\(address) is too old for local reads and live queries; upgrade it")
         link.close(error)
         throw error
     }
@@ -150,7 +150,7 @@ final class Readers: Sendable {
                 _ = try await member.isLeading(timeout: self.livenessTimeout)
             } catch {
                 guard error.code == .deadlineExceeded else { continue }
-                member.close(DqliteError(.connectionClosed, message: "\(member.address) does not respond"))
+                member.close(DqliteError(.connectionClosed, reason: "\(member.address) does not respond"))
             }
         }
         self.state.withLock { if $0.connection === member { $0.connection = nil } }

@@ -78,7 +78,7 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
             if self.local != nil { return self.local?.next() }
             if self.collected != nil { return self.collected?.next() }
             throw DqliteError(
-                .rowsAlreadyRead, message: "the rows of a result can be read only once; keep the array from collect()")
+                .rowsAlreadyRead, reason: "the rows of a result can be read only once; keep the array from collect()")
         }
 
         /// Waits for the next row. Returns `nil` at the end.
@@ -103,7 +103,7 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         func converted(_ error: DqliteDecodingError) -> DqliteError {
             self.within(
                 DqliteError(
-                    .decoding, outcome: self.outcome, message: error.description, underlyingError: error,
+                    .decoding, outcome: self.outcome, reason: error.description, underlyingError: error,
                     file: error.file, line: error.line))
         }
     }

@@ -13,9 +13,6 @@ public enum DqliteTransactionRetry: Hashable, Sendable {
 extension DqliteClient {
     /// Runs `body` in a transaction on its own session. If the transaction fails, `retry` says whether to run it again.
     ///
-    /// ```swift
-    /// try await client.withTransaction(retry: .ifNotCommitted) { transaction in … }
-    /// ```
     /// The closure can run more than once, so make sure that everything it does outside of the transaction can be
     /// repeated. The client does not run it again after the call's timeout, if the outcome is unknown, or if the
     /// closure threw an error of its own. Regardless of `retry`, the client retries connecting and BEGIN if the leader
@@ -38,6 +35,11 @@ extension DqliteClient {
                 try await self.withTransaction(
                     mode, retry: retry, options: options.measured, file: file, line: line, body)
             }
+        }
+        if options.context.followsReadConsistency {
+            var options = options
+            options.context.followsReadConsistency = false
+            return try await self.readAnyNode(options, file, line, body)
         }
         let options = options.context.isReadOnly ? options : WorkerRun.current(for: self)?.patient(options) ?? options
         let end: Result<Value, any Error>
@@ -141,7 +143,7 @@ struct OpenTransaction: Sendable {
         guard isInside else { return }
         throw DqliteError(
             .transactionInProgress,
-            message: "the closure of a transaction uses the client itself, which would wait for the transaction; use "
+            reason: "the closure of a transaction uses the client itself, which would wait for the transaction; use "
                 + "the closure's parameter instead")
     }
 }

@@ -42,7 +42,7 @@ extension DqliteConnection {
         guard self.transactionSlot.reserve() else {
             throw DqliteError(
                 .transactionInProgress,
-                message: "the connection already has an open transaction; use the transaction's own withTransaction, "
+                reason: "the connection already has an open transaction; use the transaction's own withTransaction, "
                     + "or openSession()", file: file, line: line)
         }
         defer { self.transactionSlot.free() }
@@ -78,7 +78,7 @@ extension DqliteConnection {
             if let cause {
                 throw DqliteError(
                     .transactionEnded, outcome: state.isInDoubt ? .unknown : .notCommitted,
-                    message: "the transaction ended when one of its statements failed", underlyingError: cause)
+                    reason: "the transaction ended when one of its statements failed", underlyingError: cause)
             }
             state.bufferResults()
             _ = try await self.send(
@@ -160,7 +160,7 @@ extension DqliteConnection {
         guard isInDoubt else { return error }
         return DqliteError(
             .transactionEnded, outcome: .unknown,
-            message: "the transaction's closure threw an error, but its changes may already be committed",
+            reason: "the transaction's closure threw an error, but its changes may already be committed",
             underlyingError: error, file: file, line: line
         ).within(state)
     }

@@ -1,5 +1,6 @@
 extension DqliteQueryable {
-    /// Runs `body` in a transaction that cannot write.
+    /// Runs `body` on the leader, in a transaction that cannot write. Prefer ``read(timeout:file:line:_:)``, unless
+    /// `body` must run at most once.
     ///
     /// All its queries see the database as it was at the first of them. The transaction neither takes the write lock
     /// nor holds up writers. A statement that would write fails with SQLITE_READONLY. The closure may also use

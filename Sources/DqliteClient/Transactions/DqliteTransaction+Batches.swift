@@ -1,18 +1,7 @@
 extension DqliteTransaction {
-    /// Runs several statements in order. With the protobuf encoding, up to 128 statements take one round trip.
-    ///
-    /// If a statement fails, the later ones may still run. Let the error leave the closure of the transaction, so that
-    /// all of them are rolled back.
-    ///
-    /// - Parameters:
-    ///   - queries: The statements. Interpolated values become their parameters.
-    ///   - options: Overrides for each statement.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
-    /// - Returns: The result of each statement.
-    /// - Throws: The first ``DqliteError``.
+    /// Runs statements in order, with up to 128 in each round trip. If one fails, the later ones may still run.
     @discardableResult
-    public func execute(
+    package func pipeline(
         _ queries: [DqliteQuery], options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> [DqliteExecuteResult] {
         if self.snapshot != nil { throw DqliteSnapshot.canOnlyRead.at(file: file, line: line) }
@@ -68,7 +57,7 @@ extension DqliteTransaction {
             rest = rest.dropFirst(size)
             // Send some statements before building the next ones, so that not all rows are in memory twice.
             guard queries.count == 16 || rest.isEmpty else { continue }
-            try await self.execute(queries, options: options, file: file, line: line)
+            try await self.pipeline(queries, options: options, file: file, line: line)
             queries.removeAll(keepingCapacity: true)
         }
     }

@@ -125,7 +125,7 @@ final class TransactionState: Sendable {
         guard self.encoding == .dqlite, SQLScanner.contains("RETURNING", in: sql) else { return }
         self.end(
             DqliteError(
-                .cancelled, outcome: .unknown, message: "the rows of a RETURNING statement were not read completely"))
+                .cancelled, outcome: .unknown, reason: "the rows of a RETURNING statement were not read completely"))
     }
 
     /// Ends the transaction because of an error, so that it is not committed.
@@ -150,10 +150,10 @@ final class TransactionState: Sendable {
     private func rejection(_ state: borrowing State) -> DqliteError? {
         if let failure = state.failure {
             return DqliteError(
-                .transactionEnded, message: "the transaction ended when one of its statements failed; run it again",
+                .transactionEnded, reason: "the transaction ended when one of its statements failed; run it again",
                 underlyingError: failure)
         }
-        return state.hasFinished ? DqliteError(.transactionEnded, message: "the transaction has ended") : nil
+        return state.hasFinished ? DqliteError(.transactionEnded, reason: "the transaction has ended") : nil
     }
 
     /// Returns `true` if the error ended the transaction, or may have ended it.

@@ -38,7 +38,7 @@ extension Date: DqliteDecodable, DqliteEncodable {
 extension DqliteBindings {
     /// Appends the text of a date, which is `nil` if the year is out of range.
     mutating func append(dateText text: String?) {
-        guard let text else { return self.appendUnencodable("the year of a date must be between 0 and 9999") }
+        guard let text else { return self.appendInvalid("the year of a date must be between 0 and 9999") }
         self.append(.text(text))
     }
 }

@@ -14,7 +14,7 @@ extension Decimal: DqliteDecodable, DqliteEncodable {
     /// Encodes the number as TEXT. The statement fails if the value is NaN.
     public func encode(into bindings: inout DqliteBindings) {
         guard let number = DecimalText(self.description) else {
-            return bindings.appendUnencodable("a Decimal that is not a number (NaN) cannot be stored")
+            return bindings.appendInvalid("a Decimal that is not a number (NaN) cannot be stored")
         }
         bindings.append(.text(number.text))
         bindings.noteLast(as: .decimal(number))

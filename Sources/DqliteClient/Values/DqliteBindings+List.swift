@@ -29,8 +29,8 @@ extension DqliteBindings {
             case .blob: elements.note("a list cannot contain BLOBs")
             }
         }
-        if let problem = elements.problem {
-            self.appendUnencodable(problem)
+        if let reason = elements.reason {
+            self.appendInvalid(reason, withData: elements.problem)
         } else {
             self.append(.text(json + "]"))
             if !elements.types.isEmpty { self.noteLast(as: .list(elements.types.map(\.type))) }

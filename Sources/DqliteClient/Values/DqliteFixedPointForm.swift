@@ -19,7 +19,7 @@ extension DqliteFixedPointForm {
     /// Encodes the number of units. The statement fails if the value has more decimal places, or is too large.
     public static func encode(_ value: Decimal, into bindings: inout DqliteBindings) {
         guard let units = DecimalText("\(value)e\(self.decimalPlaces)").flatMap({ Int64($0.text) }) else {
-            return bindings.appendUnencodable(
+            return bindings.appendInvalid(
                 "the Decimal has more than \(self.decimalPlaces) decimal places, or does not fit into an INTEGER")
         }
         bindings.append(.integer(units))

@@ -163,7 +163,7 @@ extension DqliteBindings {
 
     /// Appends a date as a number, which is `nil` if the date is out of range.
     fileprivate mutating func append(time: (some DqliteEncodable)?) {
-        guard let time else { return self.appendUnencodable("the date is too far in the past or future") }
+        guard let time else { return self.appendInvalid("the date is too far in the past or future") }
         self.append(time)
     }
 }

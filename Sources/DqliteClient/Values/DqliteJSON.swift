@@ -69,7 +69,7 @@ extension DqliteEncodable where Self: Encodable {
         var trial = DqliteBindings()
         try? self.encode(to: &trial)
         guard trial.isEmpty else {
-            return bindings._bindings.appendUnencodable(
+            return bindings._bindings.appendInvalid(
                 "\(Self.self) would be stored as JSON; rename its encode(to:) for DqliteBindings to encode(into:)")
         }
         bindings._bindings.appendJSON(self)
@@ -109,7 +109,8 @@ extension DqliteBindings: _DqliteBindings {
         do {
             self.append(.text(String(decoding: try encoder.encode(value), as: UTF8.self)))
         } catch {
-            self.appendUnencodable("\(type(of: value)) cannot be encoded as JSON: \(error)")
+            let problem = "\(type(of: value)) cannot be encoded as JSON"
+            self.appendInvalid(problem, withData: "\(problem): \(error)")
         }
     }
 }

@@ -169,7 +169,7 @@ package final class WorkerRun: Sendable {
     func checkIsOwn(_ leader: MemberConnection) throws(DqliteError) {
         let own = self.leader()
         guard own != leader.address, !self.hasEnded.load(ordering: .acquiring) else { return }
-        throw DqliteError(.notLeader, message: "the work on the leader writes only while it leads", leaderHint: own)
+        throw DqliteError(.notLeader, reason: "the work on the leader writes only while it leads", leaderHint: own)
     }
 
     /// Runs a write, which ignores the cancellation of its task while the run is finishing.
@@ -203,7 +203,7 @@ package final class WorkerRun: Sendable {
         if isLoop { await self.waitForCancellation() }
         guard Task.isCancelled else { return }
         throw DqliteError(
-            .cancelled, outcome: .committed, message: "the statement is committed, and the work on this leader ends",
+            .cancelled, outcome: .committed, reason: "the statement is committed, and the work on this leader ends",
             sql: query.sql, file: file, line: line)
     }
 }

@@ -94,11 +94,11 @@ final class DamagedDatabases: Sendable {
     private func error(_ damage: Damage) -> EngineError {
         let advice: String
         if !self.hasOtherCopies() {
-            advice = "no other node can take over, so delete nothing, and see docs/damage.md"
+            advice = "no other node can take over, so delete nothing, and see docs/recovery.md"
         } else if damage.isUnavailable, self.isLeader.load(ordering: .relaxed) {
             advice =
                 "no member that responds has a good copy; start the others, or replace or delete the database as "
-                + "docs/damage.md describes"
+                + "docs/recovery.md describes"
         } else {
             // With this code, all clients look for the leader, and repeat the request.
             let message = "\(damage.problem); another node has to take over, or to provide a good copy"

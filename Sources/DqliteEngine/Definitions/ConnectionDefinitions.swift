@@ -104,7 +104,7 @@ final class ConnectionDefinitions {
                 if sqlite3_column_int(row, 1) != 0 { uses.stored.formUnion(keys) }
             }
         } catch {
-            throw EngineError(code: UInt64(error.value), message: "cannot read the schema: \(connection.message)")
+            throw EngineError(code: UInt64(error.value), quoting: "cannot read the schema: \(connection.message)")
         }
         return uses
     }
@@ -172,7 +172,7 @@ final class ConnectionDefinitions {
         do throws(ResultCode) {
             try connection.forEachRow(of: "PRAGMA main.user_version") { userVersion = sqlite3_column_int($0, 0) }
         } catch {
-            throw EngineError(code: UInt64(error.value), message: connection.message)
+            throw EngineError(code: UInt64(error.value), quoting: connection.message)
         }
         // The connection is outdated from here on, so the next statement removes the definitions again after a failure.
         try self.setRemoved(removed.subtracting(adopted), on: connection)
@@ -196,7 +196,7 @@ final class ConnectionDefinitions {
                 try connection.forEachRow(of: check.query) { _ in problem = check.problem }
             }
         } catch {
-            throw EngineError(code: UInt64(error.value), message: connection.message)
+            throw EngineError(code: UInt64(error.value), quoting: connection.message)
         }
         guard let problem else { return }
         throw EngineError(

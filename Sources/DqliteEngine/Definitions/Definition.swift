@@ -106,6 +106,15 @@ package struct Definition: Sendable {
     }
 }
 
+extension Definition {
+    /// A wrong argument or result of a function, in words that contain no value.
+    package struct Mistake: Error, CustomStringConvertible {
+        package let description: String
+
+        package init(_ description: String) { self.description = description }
+    }
+}
+
 /// A definition on one connection.
 ///
 /// SQLite counts a call as one instruction, however long it takes. A query therefore offers its turn after each call.
@@ -162,7 +171,9 @@ private final class Registration {
         } catch let error as EngineError where error.code == FailureCode.outOfMemory {
             sqlite3_result_error_nomem(call.context)
         } catch {
-            sqlite3_result_error(call.context, "\(self.definition.key.name): \(error)", -1)
+            let message = "\(self.definition.key.name): \(error)"
+            if error is Definition.Mistake { self.progress?.mistake = message }
+            sqlite3_result_error(call.context, message, -1)
         }
         self.progress?.stopFlag.takeTurns()
     }

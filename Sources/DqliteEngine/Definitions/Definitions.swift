@@ -17,7 +17,7 @@ package struct Definitions: Sendable {
     }
 
     package static let none = Definitions()
-    private static let maximumCount = 1000
+    static let maximumCount = 1000
 
     private var code: [Definition] = []
     private var extensions: [LoadedExtension] = []

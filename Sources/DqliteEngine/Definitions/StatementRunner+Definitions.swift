@@ -47,7 +47,7 @@ extension StatementRunner {
             let code = ResultCode(Int32(clamping: error.code))
             var failure = self.failure(code)
             // The connection may no longer know the reason.
-            if failure.message == code.text { failure.message = error.message }
+            if failure.message == code.text { (failure.message, failure.mayQuote) = (error.message, error.mayQuote) }
             throw failure
         }
     }

@@ -67,7 +67,7 @@ extension StatementRunner {
         let wantsRows = self.running.kind == .query || self.running.kind == .querySQL
         switch receipt.anyResponse {
         case .result(let result) where !wantsRows: return .result(result)
-        case .failure(let failure): throw EngineError(code: failure.code, message: failure.message, outcome: .committed)
+        case .failure(let failure): throw EngineError(code: failure.code, quoting: failure.message, outcome: .committed)
         case nil where wantsRows && !receipt.rows.isEmpty:
             return .heldRows(HeldResult(parts: receipt.rows, memory: self.database.parts.sessionMemory))
         default:

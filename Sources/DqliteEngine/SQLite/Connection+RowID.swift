@@ -4,6 +4,7 @@ internal import CSQLite
 extension Connection {
     /// The last inserted rowid at the start of such a request. It is not 0, because a row can have that ID.
     static let noRowID = Int64.min + 0x6471_6c69_7465
+    static let lacksRowID = Connection.withoutSession("last_insert_rowid()", "inserted a row")
 
     /// Makes `last_insert_rowid()` fail until a row was inserted. The authorizer cannot do this, because it does not
     /// see the defaults of columns, and does not know whether an INSERT will be ignored.
@@ -13,7 +14,7 @@ extension Connection {
             { call, _, _ in
                 let id = sqlite3_last_insert_rowid(sqlite3_context_db_handle(call))
                 guard id == Connection.noRowID else { return sqlite3_result_int64(call, id) }
-                sqlite3_result_error(call, Connection.withoutSession("last_insert_rowid()", "inserted a row"), -1)
+                sqlite3_result_error(call, Connection.lacksRowID, -1)
             }, nil, nil, nil)
     }
 

@@ -82,7 +82,7 @@ final class Connection {
                 return Unmanaged<Progress>.fromOpaque(context).takeUnretainedValue().mayContinue() ? 0 : 1
             }, Unmanaged.passUnretained(self.progress).toOpaque())
         guard result == SQLITE_OK else {
-            throw EngineError(code: UInt64(result), message: "cannot use the database: \(self.message)")
+            throw EngineError(code: UInt64(result), quoting: "cannot use the database: \(self.message)")
         }
     }
 
@@ -246,6 +246,11 @@ final class Connection {
         return self.definitions?.explanation(of: message).map { "\(message); \($0)" } ?? message
     }
 
+    /// Returns `true` if this is the message of the last error, and SQLite or an application has worded it.
+    func isForeign(_ message: String) -> Bool {
+        message == self.message && message != self.progress.mistake && message != Self.lacksRowID
+    }
+
     /// Whether the last error is about a function, a collation, or a module that another node may have.
     var lacksDefinition: Bool { self.definitions?.explanation(of: String(cString: sqlite3_errmsg(self.handle))) != nil }
 
@@ -378,7 +383,7 @@ final class Connection {
         if result != SQLITE_OK {
             throw EngineError(
                 code: UInt64(sqlite3_extended_errcode(self.handle)),
-                message: "cannot use the database: \(self.message)")
+                quoting: "cannot use the database: \(self.message)")
         }
     }
 

@@ -73,7 +73,7 @@ extension PlainDatabase {
                 let problem = line.replacingControls(with: " ")
                 let cause = self.definitions.isEmpty ? "" : ", or it was written with other functions or collations"
                 let advice = row.hasPrefix("***") ? "" : "\(cause); REINDEX may repair it"
-                throw EngineError(code: FailureCode.corrupt, message: "the database is damaged: \(problem)\(advice)")
+                throw EngineError(code: FailureCode.corrupt, quoting: "the database is damaged: \(problem)\(advice)")
             }
             return nil
         } catch {

@@ -79,7 +79,7 @@ package final class PlainDatabase {
         let isUnfinished = sqlite3_extended_errcode(self.handle) == SQLITE_READONLY | 3 << 8
         return EngineError(
             code: UInt64(sqlite3_errcode(self.handle) & 0xff),
-            message: isUnfinished
+            quoting: isUnfinished
                 ? "its journal has an unfinished transaction; open it once with sqlite3, which rolls that back"
                 : String(cString: sqlite3_errmsg(self.handle)).replacingControls(with: " "))
     }

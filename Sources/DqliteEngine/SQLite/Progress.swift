@@ -28,6 +28,8 @@ final class Progress {
 
     /// The stop flag of the session that uses the connection.
     var stopFlag: StopFlag
+    /// The message of the last ``Definition/Mistake`` in a call of a function.
+    var mistake: String?
     private let connection: OpaquePointer
     /// Returns the simulated time, or is `nil` outside of simulations.
     private let time: (@Sendable () -> Instant)?

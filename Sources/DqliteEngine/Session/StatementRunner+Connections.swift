@@ -13,7 +13,7 @@ extension StatementRunner {
         case .overlay where self.holdsSnapshot:
             throw EngineError(
                 code: FailureCode.readOnly,
-                message: "a live query can only read the database; this statement writes, or needs a session")
+                message: "a snapshot can only read the database; this statement writes, or needs a session")
         case .overlay:
             if let writer = self.findWriter() { return writer.connection }
             let generation = try self.database.beginOverlay()
@@ -120,7 +120,7 @@ extension StatementRunner {
         self.stopFlag.attach(nil)
         if self.isInTransaction {
             self.abort = loss.error(outcome: .notCommitted)
-            self.transactionEnd = self.abort?.message
+            self.transactionEnd = self.abort
             // The next writer of an overlay that still exists must find it unlocked.
             if !self.overlayIsVoid { overlay.connection.rollBack() }
         }

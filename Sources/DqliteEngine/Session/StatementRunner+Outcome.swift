@@ -72,7 +72,7 @@ extension StatementRunner {
         }
         if self.running.effects.expectsTransaction, !self.isInTransaction {
             if error.code != FailureCode.abortRollback { error.message += "; the transaction was rolled back" }
-            self.transactionEnd = self.transactionEnd ?? error.message
+            self.transactionEnd = self.transactionEnd ?? error
         }
         return error
     }

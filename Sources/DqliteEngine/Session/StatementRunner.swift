@@ -46,7 +46,7 @@ final class StatementRunner: @unchecked Sendable {
     /// Whether this session holds the write lock of the database.
     var holdsWriteLock = false
     /// Why the last transaction ended, unless a statement ended it as requested.
-    var transactionEnd: String?
+    var transactionEnd: EngineError?
     /// The error for a transaction that the session has lost between requests. The next request reports it.
     var abort: EngineError?
     /// Why the session has lost its TEMP objects and settings, or `nil` if it has not. All later requests fail.
@@ -113,10 +113,12 @@ final class StatementRunner: @unchecked Sendable {
         guard self.running.context.requiresTransaction, !self.isInTransaction else { return }
         // The error below already tells the client about the rollback.
         self.abort = nil
-        let reason = self.transactionEnd.map { ": \($0)" } ?? ""
-        throw EngineError(
+        let reason = self.transactionEnd.map { ": \($0.message)" } ?? ""
+        var error = EngineError(
             code: FailureCode.abortRollback,
             message: "the request was not run because its transaction has ended\(reason)")
+        error.mayQuote = self.transactionEnd?.mayQuote ?? false
+        throw error
     }
 
     /// Throws if the session has lost something since its last request. A lost transaction is reported once.
@@ -221,7 +223,7 @@ final class StatementRunner: @unchecked Sendable {
         self.reportStop(reason)
         self.overlay?.connection.rollBack()
         self.abort = EngineError(reason)
-        self.transactionEnd = self.abort?.message
+        self.transactionEnd = self.abort
         self.releaseWriteLockUnlessWriting()
         self.checkOverlay()
     }

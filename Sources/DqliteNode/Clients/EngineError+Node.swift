@@ -52,7 +52,7 @@ extension EngineError {
     package var response: Response.AnyBody {
         var failure = FailureResponse(code: self.code, message: self.message, outcome: self.outcome)
         (failure.awaitedWriteLock, failure.failedStatement) = (self.awaitedWriteLock, UInt64(self.failedStatement))
-        failure.unknownRequest = self == .unknownRequest
+        (failure.unknownRequest, failure.isSafeToLog) = (self == .unknownRequest, !self.mayQuote)
         return .failure(failure)
     }
 }

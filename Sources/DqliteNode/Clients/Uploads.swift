@@ -19,7 +19,7 @@ import Synchronization
 final class Uploads: Sendable {
     typealias Completion = @Sendable (Result<Void, EngineError>) -> Void
 
-    private static let maximumCount = 4
+    static let maximumCount = 4
     private static let idleLimit = Duration.seconds(60)
 
     /// A file that is being received or imported. It is removed with its last reference.
@@ -199,7 +199,9 @@ final class Uploads: Sendable {
                     file.path, orCopyTo: file.path + ".copy", interruption: file.interruption, definitions: definitions
                 ) { record = $0 }
             } catch {
-                throw .rejected(error.code, "cannot import the file: \(error.message)")
+                var failure = EngineError.rejected(error.code, "cannot import the file: \(error.message)")
+                failure.mayQuote = error.mayQuote
+                throw failure
             }
             self.logger.warn(ofMissing: record.keys(missingIn: definitions.record), in: name)
             guard let engine = self.engines.engine else { throw .isReceiving }

@@ -114,7 +114,7 @@ private struct Arguments {
         } catch {
             if cell.dataType == .null { throw Null() }
             let problem = error.code == .typeMismatch ? "not" : "but not a valid"
-            throw CallError(description: "argument \(self.count) is \(cell.dataType), \(problem) \(Argument.self)")
+            throw Definition.Mistake("argument \(self.count) is \(cell.dataType), \(problem) \(Argument.self)")
         }
     }
 }
@@ -128,7 +128,8 @@ extension Definition.Call {
         var bindings = DqliteBindings()
         bindings.append(output)
         if let problem = bindings.problem {
-            throw CallError(description: problem.replacing("parameter 1", with: "the result", maxReplacements: 1))
+            let text = problem.replacing("parameter 1", with: "the result", maxReplacements: 1)
+            throw problem == bindings.reason ? Definition.Mistake(text) as any Error : CallError(description: text)
         }
         switch bindings.values[0] {
         case .null: self.finish(.null)

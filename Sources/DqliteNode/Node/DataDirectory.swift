@@ -206,7 +206,7 @@ package final class DataDirectory: Sendable {
             .dataDirectory,
             """
             \(self.databases)/\(name) was not created by this node, so other nodes would never get its data; keep the \
-            file, and import it into a new data directory as docs/operations.md describes
+            file, and import it into a new data directory as docs/backups.md describes
             """)
     }
 

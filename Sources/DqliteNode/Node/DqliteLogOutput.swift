@@ -12,7 +12,7 @@ public import Logging
 /// Writes log lines to standard error on a thread of its own, so that a reader that stalls cannot block a node.
 ///
 /// A node logs on its event loops and on the threads of Raft, and the default handler of swift-log waits until it has
-/// written a line. Call ``bootstrap()`` before the program creates its first logger.
+/// written a line. `DqliteDatabase.prepareProcess` installs this one.
 ///
 /// Up to 1 MiB of lines can wait. Further lines are dropped, and a later line says how many. When the process exits, it
 /// waits at most a second for the remaining lines.

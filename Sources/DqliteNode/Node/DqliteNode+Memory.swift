@@ -10,7 +10,8 @@ extension DqliteNode {
     /// ``DqliteNodeConfiguration/Storage/maximumStatementMemory`` and
     /// ``DqliteNodeConfiguration/Storage/maximumConnectionMemory``. It replaces SQLite's allocator, which is a global
     /// setting, so a node does not do this itself. Call it at the start of the program, before anything uses SQLite.
-    /// The `dqlite` program does so. ``DqliteNodeConfiguration/Storage/maximumSQLMemory`` is a suitable size.
+    /// `DqliteDatabase.prepareProcess` and the `dqlite` program do so.
+    /// ``DqliteNodeConfiguration/Storage/maximumSQLMemory`` is a suitable size.
     ///
     /// - Returns: `false` if SQLite is already in use. In that case, its memory is not limited.
     @discardableResult
@@ -39,7 +40,7 @@ extension DqliteNode {
             (chosen.maximumSQLMemory ?? chosen.maximumConnectionMemory ?? chosen.maximumStatementMemory) != nil
         if wantsLimit, !Self.isSQLiteLimited.load(ordering: .relaxed) {
             self.logger.warning(
-                "The limits for SQL memory have no effect; call limitSQLiteMemory at the program's start")
+                "The limits for SQL memory have no effect; call prepareProcess at the program's start")
         }
     }
 }

@@ -1,5 +1,5 @@
 extension DqliteNodeConfiguration {
-    /// The schedule for backups of all databases. `docs/operations.md` describes the files.
+    /// The schedule for backups of all databases. `docs/backups.md` describes the files.
     ///
     /// Each copy passes SQLite's integrity check. The node logs a failure, tries again later, and deletes old backups
     /// only after a new one is complete.

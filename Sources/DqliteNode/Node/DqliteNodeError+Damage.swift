@@ -10,7 +10,7 @@ extension DqliteNodeError {
             code,
             "\(problem); delete nothing: if the other nodes of a cluster are running, start this node with --members "
                 + "or --join, and it gets a fresh copy; otherwise, save what is intact with \"dqlite salvage\"; see "
-                + "docs/damage.md")
+                + "docs/recovery.md")
         error.damage = problem
         return error
     }

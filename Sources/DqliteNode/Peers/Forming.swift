@@ -10,7 +10,7 @@ struct Forming: Sendable {
 
     /// The reason why a node in repair takes no part in creating a cluster (rule 45).
     private static let repair =
-        "this node is being repaired, and no member of its cluster responds; delete nothing, and see docs/damage.md"
+        "this node is being repaired, and no member of its cluster responds; delete nothing, and see docs/recovery.md"
 
     /// Waits until this node belongs to a cluster. If the nodes in the list cannot form one, throws the reason.
     func run() async throws {

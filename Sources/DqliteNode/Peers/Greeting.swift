@@ -178,7 +178,7 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
         case .noCluster: "the other node belongs to no cluster yet"
         case .notFormerCluster(let other):
             "this node is being repaired, and its old files do not belong to the other node's cluster \(other); "
-                + "delete nothing, and see docs/damage.md"
+                + "delete nothing, and see docs/recovery.md"
         case .otherCluster(let other, let own):
             "the other node belongs to cluster \(other), and this node to cluster \(own); keep the node whose data "
                 + "you need, move the data directory of the other one aside, and start it again"

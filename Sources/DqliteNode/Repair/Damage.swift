@@ -37,7 +37,7 @@ extension Logger {
         self.error(
             """
             \(damage.headline); this node gets a fresh copy when a healthy node leads; if there is none, delete \
-            nothing, and see docs/damage.md
+            nothing, and see docs/recovery.md
             """, metadata: ["error": "\(damage.problem)"])
     }
 }

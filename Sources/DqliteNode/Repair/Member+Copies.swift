@@ -112,7 +112,7 @@ extension Member {
         else {
             guard logs else { return }
             return self.logger.error(
-                "One copy of a database differs from another; run \"dqlite verify\", and see docs/damage.md",
+                "One copy of a database differs from another; run \"dqlite verify\", and see docs/recovery.md",
                 metadata: ["dqlite.database": "\(difference.database)", "dqlite.groups": "\(difference.description)"])
         }
         let problem =

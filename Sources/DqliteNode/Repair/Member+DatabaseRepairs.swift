@@ -60,7 +60,7 @@ extension Member {
                 guard ContinuousClock.now >= reminder else { return false }
                 reminder = .now + .seconds(60)
                 self.logger.error(
-                    "Cannot repair a database yet; if no member has a good copy, see docs/damage.md",
+                    "Cannot repair a database yet; if no member has a good copy, see docs/recovery.md",
                     metadata: ["dqlite.database": "\(key)", "error": "\(problem); \(error)"])
                 return false
             }

@@ -6,9 +6,14 @@ import Logging
 /// `DQLITE_RECORD=1 scripts/test --filter SettingsManualTests`
 extension Setting {
     /// All settings, in the order in which they are shown, applied, and validated.
-    package static let all =
-        Self.cluster + Self.security + Self.process + Self.consensus + Self.storage + Self.continuousBackup
-        + Self.clients
+    package static let all = Self.groups.flatMap(\.settings)
+
+    /// The settings under their headings in the manual.
+    static let groups: [(title: String, settings: [Setting])] = [
+        ("The node and its cluster", Self.cluster), ("Security", Self.security), ("The process", Self.process),
+        ("Consensus", Self.consensus), ("Statements and storage", Self.storage),
+        ("Continuous backup", Self.continuousBackup), ("Clients", Self.clients),
+    ]
 
     // MARK: The node and its cluster
 
@@ -229,7 +234,7 @@ extension Setting {
         Setting(
             "batches-in-flight", .count.from(1), \.node.storage.batchesInFlight, property: "storage.batchesInFlight",
             help: """
-                The maximum number of batches of transactions that a database replicates concurrently. If it is not \
+                The maximum number of groups of commits that a database replicates concurrently. If it is not \
                 set, up to 16 while commits are slow.
                 """),
         Setting(

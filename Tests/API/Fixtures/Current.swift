@@ -25,3 +25,25 @@ func transactions(client: DqliteClient, any: any DqliteQueryable, some: some Dql
     try await any.withTransaction(.deferred, retry: .never, options: .defaults, file: "", line: 1) { _ in }
     try await some.withTransaction(.deferred, retry: .never, options: .defaults, file: "", line: 1) { _ in }
 }
+
+// A program's own `write` and `read` win over those of the library.
+struct Own {}
+
+extension DqliteQueryable {
+    func write<Value>(_ body: (DqliteTransaction) async throws -> Value) async throws -> Own { Own() }
+}
+
+extension DqliteDatabase {
+    func read<Value>(label: String = "", _ body: (DqliteTransaction) async throws -> Value) async throws -> Own {
+        Own()
+    }
+}
+
+func ownNames(client: DqliteClient, database: DqliteDatabase, any: any DqliteQueryable) async throws {
+    let results = try await (
+        client.write { _ in 1 }, database.write { _ in 1 }, any.write { _ in 1 }, database.read { _ in 1 }
+    )
+    let _: (Own, Own, Own, Own) = results
+    let run = database.run
+    try await run()
+}

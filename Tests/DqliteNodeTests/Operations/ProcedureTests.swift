@@ -4,12 +4,12 @@ import Logging
 import TestSupport
 import Testing
 
-/// Performs the procedures of `docs/operations.md`.
-@Suite(.timeLimit(.minutes(5)))
+/// Performs the procedures of `docs/operations.md` and `docs/recovery.md`.
+@Suite(.blocking, .timeLimit(.minutes(5)))
 struct ProcedureTests {
     private static let options = " --data-dir /var/lib/dqlite --settings-file /etc/dqlite/settings"
 
-    @Test(arguments: ["docs/operations.md", "docs/monitoring.md", "docs/security.md", "docs/backups.md"])
+    @Test(arguments: ["operations", "recovery", "monitoring", "security", "backups"].map { "docs/\($0).md" })
     func testsContainAllPrintedCommands(page: String) throws {
         func joined(_ text: String) -> String { text.replacing(/\s*\\\n\s*/, with: " ") }
         let folder = URL(filePath: #filePath).deletingLastPathComponent()

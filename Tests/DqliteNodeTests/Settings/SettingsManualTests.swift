@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import DqliteNode
@@ -6,32 +7,36 @@ import Testing
 /// Compares the manual with the code. To rewrite its table of settings, set `DQLITE_RECORD=1`.
 @Suite struct SettingsManualTests {
     private static let root = URL(filePath: #filePath + "/../../../..").standardized
-    private static let manual = root.appending(path: "docs/settings.md")
 
-    private static var table: String {
+    /// The settings that most users need, which the manual lists first.
+    private static let usual = [
+        "data-dir", "address", "members", "tls-certificate", "tls-key", "tls-ca", "backup-to", "http", "log-level",
+        "settings-file",
+    ]
+
+    private static var tables: String {
         var defaults = NodeSettings.program
         defaults.node.storage.memory.bytes = nil
         defaults.node.limits.memory.bytes = nil
-        let rows = Setting.all.filter { $0.form != .hidden }.map { setting in
-            let names = [setting.flag, setting.variable].compactMap { $0 }.map { "`\($0)`" }.joined(separator: "<br>")
-            let choices = setting.choices.isEmpty ? "" : " Values: \(setting.choices.joined(separator: ", "))."
-            let help = setting.help.replacing(/--[a-z0-9-]+|DQLITE_[A-Z0-9_=]+/) { "`\($0.output)`" }
-            let property = setting.property.map { "`\($0)`" } ?? ""
-            return "| \(names) | \(setting.show(defaults) ?? "") | \(help)\(choices) | \(property) |\n"
+        func table(_ title: String, _ settings: [Setting]) -> String {
+            let rows = settings.filter { $0.form != .hidden }.map { setting in
+                let names = [setting.flag, setting.variable].compactMap { $0 }.map { "`\($0)`" }.joined(
+                    separator: "<br>")
+                let choices = setting.choices.isEmpty ? "" : " Values: \(setting.choices.joined(separator: ", "))."
+                let help = setting.help.replacing(/--[a-z0-9-]+|DQLITE_[A-Z0-9_=]+/) { "`\($0.output)`" }
+                let property = setting.property.map { "`\($0)`" } ?? ""
+                return "| \(names) | \(setting.show(defaults) ?? "") | \(help)\(choices) | \(property) |\n"
+            }
+            return "### \(title)\n\n| Flag and variable | Default | Meaning | Property |\n| --- | --- | --- | --- |\n"
+                + rows.joined()
         }
-        return "| Flag and variable | Default | Meaning | Property |\n| --- | --- | --- | --- |\n" + rows.joined()
+        let first = table("The usual ones", Self.usual.map { name in Setting.all.first { $0.name == name }! })
+        let others = Setting.groups.map { table($0.title, $0.settings.filter { !Self.usual.contains($0.name) }) }
+        return ([first] + others).joined(separator: "\n")
     }
 
-    @Test func tableListsAllSettings() throws {
-        let text = try String(contentsOf: Self.manual, encoding: .utf8)
-        let start = try #require(text.range(of: "| Flag and variable |")).lowerBound
-        let end = try #require(text[start...].range(of: "\n\n")).upperBound
-        let expected = text.replacingCharacters(in: start..<end, with: Self.table + "\n")
-        if ProcessInfo.processInfo.environment["DQLITE_RECORD"] == "1" {
-            return try expected.write(to: Self.manual, atomically: true, encoding: .utf8)
-        }
-        let isCurrent = text == expected
-        #expect(isCurrent, "the table in docs/settings.md is stale; set DQLITE_RECORD=1 to rewrite it")
+    @Test func tablesListAllSettings() throws {
+        try DocumentationPage.expect(Self.tables, in: "docs/settings.md")
     }
 
     @Test func manualListsAllMetrics() throws {

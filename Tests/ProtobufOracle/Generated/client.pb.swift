@@ -673,6 +673,8 @@ public nonisolated struct Dqlite_FailureResponse: Sendable {
 
   public var failedStatement: UInt64 = 0
 
+  public var isSafeToLog: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -2436,7 +2438,7 @@ nonisolated extension Dqlite_WeightRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FailureResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2451,6 +2453,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
       case 5: try { try decoder.decodeSingularBoolField(value: &self.awaitedWriteLock) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.unknownRequest) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.failedStatement) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.isSafeToLog) }()
       default: break
       }
     }
@@ -2478,6 +2481,9 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if self.failedStatement != 0 {
       try visitor.visitSingularUInt64Field(value: self.failedStatement, fieldNumber: 7)
     }
+    if self.isSafeToLog != false {
+      try visitor.visitSingularBoolField(value: self.isSafeToLog, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2489,6 +2495,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if lhs.awaitedWriteLock != rhs.awaitedWriteLock {return false}
     if lhs.unknownRequest != rhs.unknownRequest {return false}
     if lhs.failedStatement != rhs.failedStatement {return false}
+    if lhs.isSafeToLog != rhs.isSafeToLog {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

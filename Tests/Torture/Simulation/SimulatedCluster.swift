@@ -58,7 +58,7 @@ actor SimulatedCluster {
     var wasDamagedBeforeVersion4 = true
     /// Whether processes start with the newest version.
     var isUpgraded = false
-    /// Whether the current damage has reached a limit of repairs that `docs/damage.md` names.
+    /// Whether the current damage has reached a limit of repairs that `docs/recovery.md` names.
     var mayNeedOperator = false
 
     init(seed: UInt64, duration: Duration?, directory: String) throws {

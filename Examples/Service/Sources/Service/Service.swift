@@ -1,4 +1,4 @@
-// A web service that stores bookmarks in a replicated database inside its own process. README.md shows parts of it.
+// A web service that stores bookmarks in a replicated database inside its own process.
 //
 // Without settings, it runs alone and keeps its data in `data`. To run three copies, set `DQLITE_MEMBERS`,
 // `DQLITE_ADDRESS`, `DQLITE_DATA`, and `PORT` for each, as `copies.py` does.
@@ -9,9 +9,7 @@ import Hummingbird
 
 @main struct Service {
     static func main() async {
-        // Neither a stalled reader of the log nor SIGHUP may stop the node.
-        DqliteLogOutput.bootstrap()
-        signal(SIGHUP, SIG_IGN)
+        DqliteDatabase.prepareProcess()
         // An imported SQLite file already has the table of the first migration.
         let migrations = Migrations.all.assumingApplied(through: "0001_create_bookmark")
         let database = DqliteDatabase("bookmarks", configuration: .environment(), migrations: migrations)
@@ -62,7 +60,7 @@ func routes(_ database: DqliteDatabase) -> Router<BasicRequestContext> {
         let new = try await request.decode(as: Bookmark.self, context: context)
         let id = try context.parameters.require("id", as: Int.self)
         guard new.id == id else { throw HTTPError(.badRequest) }
-        try await database.withTransaction(retry: .ifNotCommitted, options: .sharingCommits) { transaction in
+        try await database.write { transaction in
             _ = try await transaction.deleteBookmark(id: new.id)
             try await transaction.addBookmark(id: new.id, url: new.url, created: new.created)
         }

@@ -890,10 +890,15 @@ struct  Dqlite__FailureResponse
    * The position of the statement of an AtomicBatchRequest that has failed, from 1 on. Zero if no single one has.
    */
   uint64_t failed_statement;
+  /*
+   * Whether the node has worded the message itself, so that it contains no values and no SQL, only names. The messages
+   * of SQLite, of triggers, and of an application's functions can quote both. Older nodes never set this field.
+   */
+  protobuf_c_boolean is_safe_to_log;
 };
 #define DQLITE__FAILURE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__failure_response__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0 }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0 }
 
 
 /*

@@ -20,6 +20,10 @@ public struct FailureResponse: Hashable, Sendable {
     public var unknownRequest: Bool = false
     /// The position of the statement of an AtomicBatchRequest that has failed, from 1 on. Zero if no single one has.
     public var failedStatement: UInt64 = 0
+    /// Whether the node has worded the message itself, so that it contains no values and no SQL, only names. The
+    /// messages of SQLite, of triggers, and of an application's functions can quote both. Older nodes never set this
+    /// field.
+    public var isSafeToLog: Bool = false
 
     @inlinable
     public init(
@@ -65,6 +69,9 @@ extension FailureResponse: DqliteMessage {
         if self.failedStatement != 0 {
             throw WireEncodingError(.protobufOnly, field: "FailureResponse.failedStatement")
         }
+        if self.isSafeToLog {
+            throw WireEncodingError(.protobufOnly, field: "FailureResponse.isSafeToLog")
+        }
         size &+= try dqliteTextSize(self.message, field: "FailureResponse.message")
         return size
     }
@@ -84,6 +91,7 @@ extension FailureResponse: DqliteMessage {
         self.awaitedWriteLock = false
         self.unknownRequest = false
         self.failedStatement = 0
+        self.isSafeToLog = false
     }
 
     @inlinable
@@ -94,6 +102,7 @@ extension FailureResponse: DqliteMessage {
         message.awaitedWriteLock = false
         message.unknownRequest = false
         message.failedStatement = 0
+        message.isSafeToLog = false
         return message
     }
 }
@@ -111,6 +120,7 @@ extension FailureResponse: ProtobufMessage {
         if self.awaitedWriteLock { size &+= 2 }
         if self.unknownRequest { size &+= 2 }
         if self.failedStatement != 0 { size &+= 1 &+ varintSize(self.failedStatement) }
+        if self.isSafeToLog { size &+= 2 }
         return size
     }
 
@@ -123,6 +133,7 @@ extension FailureResponse: ProtobufMessage {
         if self.awaitedWriteLock { writer.varint(1, key: ProtobufKey.awaitedWriteLock) }
         if self.unknownRequest { writer.varint(1, key: ProtobufKey.unknownRequest) }
         if self.failedStatement != 0 { writer.varint(self.failedStatement, key: ProtobufKey.failedStatement) }
+        if self.isSafeToLog { writer.varint(1, key: ProtobufKey.isSafeToLog) }
     }
 
     @inlinable
@@ -138,6 +149,7 @@ extension FailureResponse: ProtobufMessage {
             case ProtobufKey.awaitedWriteLock: self.awaitedWriteLock = try reader.varint() != 0
             case ProtobufKey.unknownRequest: self.unknownRequest = try reader.varint() != 0
             case ProtobufKey.failedStatement: self.failedStatement = try reader.varint()
+            case ProtobufKey.isSafeToLog: self.isSafeToLog = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -154,5 +166,6 @@ extension FailureResponse {
         @inlinable public static var awaitedWriteLock: UInt32 { 40 }
         @inlinable public static var unknownRequest: UInt32 { 48 }
         @inlinable public static var failedStatement: UInt32 { 56 }
+        @inlinable public static var isSafeToLog: UInt32 { 64 }
     }
 }

@@ -1,0 +1,63 @@
+// Programs have their own functions with these names, so those of the library are disfavored.
+extension DqliteQueryable {
+    /// Runs `body` in a transaction, and returns its result when the changes are committed.
+    ///
+    /// ```swift
+    /// try await database.write { transaction in
+    ///     try await transaction.execute("UPDATE account SET balance = balance - \(amount) WHERE id = \(from)")
+    ///     try await transaction.execute("UPDATE account SET balance = balance + \(amount) WHERE id = \(to)")
+    /// }
+    /// ```
+    /// **The closure can run again, so only its result or its error may leave it.** It runs again if the transaction
+    /// was certainly not committed, for example because the leader has failed. Concurrent transactions share their
+    /// commits, so a run that is repeated may have read rows that never became durable.
+    ///
+    /// An error of `body` rolls the transaction back. In a transaction, this function creates a savepoint. There, and
+    /// on a ``DqliteConnection``, `body` runs only once.
+    ///
+    /// - Parameters:
+    ///   - timeout: The time limit for beginning, for committing, and for all repetitions together. `nil` means that of
+    ///     the configuration.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
+    ///   - body: The statements, which run on its parameter. It must not run BEGIN, COMMIT, or ROLLBACK.
+    /// - Throws: The error that `body` throws, or ``DqliteError``.
+    @_disfavoredOverload @discardableResult
+    public func write<Value>(
+        timeout: Duration? = nil, file: String = #fileID, line: Int = #line,
+        _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
+        var options = DqliteCallOptions.sharingCommits
+        options.timeout = timeout
+        return try await self.withTransaction(
+            .immediate, retry: .ifNotCommitted, options: options, file: file, line: line, body)
+    }
+
+    /// Runs `body` in a transaction that only reads, so that all its queries see the database at the same moment.
+    ///
+    /// ```swift
+    /// let (books, sales) = try await database.read { try await ($0.countBooks(), $0.countSales()) }
+    /// ```
+    /// **The closure can run again, so only its result or its error may leave it.** It holds up no writer.
+    ///
+    /// It runs where a single query would: on the leader, or with `reading(.local)` on a nearby node. On that node,
+    /// each query receives all its rows before it returns.
+    ///
+    /// - Parameters:
+    ///   - timeout: The time limit for beginning, and for all repetitions together. `nil` means that of the
+    ///     configuration.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
+    ///   - body: The queries, which run on its parameter.
+    /// - Throws: The error that `body` throws, or ``DqliteError``.
+    @_disfavoredOverload @discardableResult
+    public func read<Value>(
+        timeout: Duration? = nil, file: String = #fileID, line: Int = #line,
+        _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
+        var options = DqliteCallOptions(timeout: timeout)
+        options.context.followsReadConsistency = true
+        return try await self.withReadOnlyTransaction(
+            retry: .ifNotCommitted, options: options, file: file, line: line, body)
+    }
+}
