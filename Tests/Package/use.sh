@@ -63,7 +63,9 @@ kill -KILL "${pids[0]}"
 eventually sql "DELETE FROM item"
 eventually has_stored 0
 [ "$(restored_rows --time "$before")" = 2 ] || fail "the restored time lacks its rows"
-if dqlite restore --from s3://bucket/prefix --list 2>s3.log || ! grep -q -e --s3-region s3.log; then
+# Without a server and a region, the program contacts nothing.
+unset "${!AWS_@}" "${!DQLITE_S3_@}"
+if dqlite restore --from s3://bucket/prefix --list 2>s3.log || ! grep -q 'name the server of S3' s3.log; then
     fail "the program has no S3"
 fi
 
