@@ -34,14 +34,14 @@ final class Copies: Sendable {
     }
 
     static func with(
-        reading consistency: DqliteCallOptions.ReadConsistency? = nil,
+        reading consistency: DqliteCallOptions.ReadConsistency? = nil, awaitsAll: Bool = true,
         _ body: (Copies) async throws -> Void
     ) async throws {
         try await withTemporaryDirectory { path in
             let copies = Copies(directory: path, consistency: consistency)
             for index in 0..<3 { copies.start(index) }
             do {
-                for index in 0..<3 { try await copies[index].waitUntilReady() }
+                for index in 0..<3 where awaitsAll { try await copies[index].waitUntilReady() }
                 try await body(copies)
             } catch {
                 Issue.record(error)

@@ -43,7 +43,10 @@ struct Forming: Sendable {
                 // If no other node has reported a cluster, this node belongs to one, because a member has contacted it.
                 if try await joining.isNeeded, !addresses.isEmpty {
                     try await joining.enter(as: role) { [founders] in
-                        founders.discovery == nil ? addresses : await founders.refreshed().list.map(\.address)
+                        // Those that have reported the cluster may fail before this node has joined it.
+                        let listed = await founders.refreshed().list.map(\.address)
+                        return founders.discovery == nil
+                            ? addresses + listed.filter { !addresses.contains($0) } : listed
                     }
                     return true
                 }

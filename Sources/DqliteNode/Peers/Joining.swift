@@ -71,7 +71,9 @@ struct Joining: Sendable {
     private func join(_ seeds: Seeds, as role: Configuration.Role) async throws {
         try await DqliteNode.blocking { try self.member.directory.setJoining(true) }
         try await self.untilDone("Cannot join the cluster; retrying") {
-            let (members, leader) = try await self.peers.askLeader(knownTo: seeds(), ClusterRequest.members)
+            // The seeds may have failed after this node became a member. It then knows the next leader itself.
+            let first = self.member.driver.view.leader == nil ? [] : [self.member.address]
+            let (members, leader) = try await self.peers.askLeader(knownTo: first + seeds(), ClusterRequest.members)
             if self.member.greeter.cluster == nil, self.member.greeter.node.formerCluster != nil,
                 let cluster = try await self.member.introduce(to: leader).cluster,
                 !self.member.greeter.node.mayJoin(cluster)
