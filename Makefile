@@ -40,7 +40,7 @@ test: ## Build everything and run all tests
 
 test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=50)
 	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite c-client openssl micromamba browser
-	@scripts/install-dependencies package root-file-system
+	@scripts/install-dependencies package root-file-system curl
 	@scripts/test-long $(or $(MINUTES),50)
 
 lint: ## Check formatting and prose, and run the linters for other languages

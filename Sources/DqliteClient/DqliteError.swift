@@ -197,7 +197,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
             self.violatedConstraint != nil || [.missingName, .notAuthorized, .requiresTLS].contains(self.cause)
         let inner =
             (self.underlyingError as? DqliteError)?.explanation ?? (self.underlyingError as? TLSFailure)?.description
-            ?? (self.underlyingError as? DqliteDecodingError)?.description
+            ?? (self.underlyingError as? DqliteDecodingError)?.problem
         guard let own = self.content.reason ?? (hasOnlyNames ? self.server?.message : nil) else { return inner }
         return inner.map { $0 == own ? own : "\(own): \($0)" } ?? own
     }
@@ -209,7 +209,11 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     public var description: String {
         var text = "DqliteError(\(self.code)"
         if let server = self.server { text += " \(server.resultCodeName ?? "\(server.extendedResultCode)")" }
-        if let explanation = self.explanation { text += ": \(explanation)" }
+        if let explanation = self.explanation {
+            text += ": \(explanation)"
+        } else if self.server != nil {
+            text += ": String(reflecting:) shows the message"
+        }
         if self.outcome != .notCommitted { text += ", outcome: \(self.outcome)" }
         return text + " at \(self.file):\(self.line))"
     }

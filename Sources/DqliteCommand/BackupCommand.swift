@@ -8,7 +8,7 @@ import Synchronization
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Save a copy of a database of a running cluster.",
+        abstract: "Save a database of a running cluster as a SQLite file.",
         discussion: """
             The copy is a SQLite database with all changes that were committed when the command started. The file \
             appears only when it is complete and has passed SQLite's integrity check, and then replaces an older one. \

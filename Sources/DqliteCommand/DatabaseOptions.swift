@@ -1,6 +1,7 @@
 import ArgumentParser
 import DqliteClient
 import DqliteNode
+import DqliteTransport
 import Logging
 import NIOCore
 import NIOPosix
@@ -163,11 +164,7 @@ extension DqliteAddress {
                 + "docs/upgrading.md"
         case .failure(let error) where error.code == .connectFailed:
             if self.description.contains("://") { return "\(self) is a URL; write only HOST:PORT" }
-            // The descriptions of NIO's errors also name its types and functions.
-            let cause = (error.underlyingError as? NIOConnectionError)?.connectionErrors.first?.error
-            let reason = (cause ?? error.underlyingError).map { cause in
-                (cause as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(cause)"
-            }
+            let reason = error.underlyingError?.connectionProblem
             return "\(self) accepts no connection" + (reason.map { ": " + $0 } ?? "")
         case .failure: return "\(self) does not respond"
         }

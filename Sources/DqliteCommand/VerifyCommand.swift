@@ -5,7 +5,7 @@ import DqliteNode
 struct VerifyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Check all files of a stopped node, or compare all copies of a running cluster.",
+        abstract: "Check all files of a stopped node, or compare all replicas of a running cluster.",
         discussion: """
             With --data-dir, checks the identity, the log, and every page of every database, and changes nothing. With \
             --members, all members check their own files, and one that finds damage begins its repair. Prints one \

@@ -61,7 +61,10 @@ public struct DqliteDecodingError: Error, Hashable, Sendable, CustomStringConver
         self.line = line
     }
 
-    public var description: String {
+    public var description: String { "\(self.problem) (\(self.file):\(self.line))" }
+
+    /// The description without the source location. It contains no value.
+    package var problem: String {
         let column = "column \(self.columnIndex) \"\(self.columnName)\""
         let holds = self.valueType.map { "\($0)" } ?? "nothing"
         let problem =
@@ -76,6 +79,6 @@ public struct DqliteDecodingError: Error, Hashable, Sendable, CustomStringConver
             case .columnCountMismatch: "the row has \(self.columnIndex) columns, too few for \(self.targetType)"
             case .invalidRecord: "the row is not a valid \(self.targetType)"
             }
-        return "\(problem)\(self.reason.map { ": \($0)" } ?? "") (\(self.file):\(self.line))"
+        return problem + (self.reason.map { ": \($0)" } ?? "")
     }
 }

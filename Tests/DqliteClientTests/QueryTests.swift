@@ -78,7 +78,10 @@ import Testing
         let error = DqliteError(
             .sqlite, outcome: .unknown, message: "secret 1",
             server: .init(extendedResultCode: 2067, message: "secret 2"), sql: "secret 3", file: "F.swift", line: 3)
-        #expect(error.description == "DqliteError(sqlite SQLITE_CONSTRAINT_UNIQUE, outcome: unknown at F.swift:3)")
+        let advice = "String(reflecting:) shows the message"
+        #expect(
+            error.description
+                == "DqliteError(sqlite SQLITE_CONSTRAINT_UNIQUE: \(advice), outcome: unknown at F.swift:3)")
         for secret in ["secret 1", "secret 2", "secret 3"] { #expect(error.debugDescription.contains(secret)) }
         #expect(error.server?.resultCode == 19 && error.isUniqueViolation && error.isConstraintViolation)
         #expect(!error.isForeignKeyViolation && !error.isNotNullViolation && !error.isCheckViolation && !error.isBusy)
@@ -94,6 +97,8 @@ import Testing
         #expect(error(787, "FOREIGN KEY constraint failed").violatedConstraint == nil)
         #expect(error(1, "no such table: sale").description.contains("SQLITE_ERROR: no such table: sale at F.swift:3"))
         let syntaxError = error(1, "near \"secret\": syntax error")
-        #expect(syntaxError.description == "DqliteError(sqlite SQLITE_ERROR at F.swift:3)")
+        #expect(
+            syntaxError.description
+                == "DqliteError(sqlite SQLITE_ERROR: String(reflecting:) shows the message at F.swift:3)")
     }
 }

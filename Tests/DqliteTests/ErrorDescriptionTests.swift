@@ -26,10 +26,10 @@ struct ErrorDescriptionTests {
 
     /// Each statement has 4711 in its SQL, in a value, or in an error of the program, and the words to expect.
     private static let cases: [(DqliteQuery, String)] = [
-        ("SELECT 1 4711", "SQLITE_ERROR at"), ("SELECT 'a4711", "SQLITE_ERROR at"),
-        ("SELECT json_extract('{}', \("x4711"))", "SQLITE_ERROR at"),
-        ("SELECT * FROM search WHERE search MATCH \("\"4711\" 4711(")", "SQLITE_ERROR at"),
-        ("SELECT leak(1)", "SQLITE_ERROR at"), ("SELECT unencodable(1)", "SQLITE_ERROR at"),
+        ("SELECT 1 4711", "String(reflecting:)"), ("SELECT 'a4711", "String(reflecting:)"),
+        ("SELECT json_extract('{}', \("x4711"))", "String(reflecting:)"),
+        ("SELECT * FROM search WHERE search MATCH \("\"4711\" 4711(")", "String(reflecting:)"),
+        ("SELECT leak(1)", "String(reflecting:)"), ("SELECT unencodable(1)", "String(reflecting:)"),
         ("DELETE FROM t", "SQLITE_CONSTRAINT_TRIGGER"),
         ("INSERT INTO t VALUES (2, \(4711), 1)", "UNIQUE constraint failed: t.a"),
         ("INSERT INTO t VALUES (\("a4711"), 1, 1)", "datatype mismatch"),

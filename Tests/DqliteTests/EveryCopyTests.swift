@@ -318,7 +318,7 @@ struct EveryCopyTests {
         let mistyped = await #expect(throws: DqliteError.self) {
             try await database.value("SELECT t FROM w WHERE id = 1", as: Int.self)
         }
-        #expect(mistyped?.description.contains(": column t") == true)
+        #expect(mistyped?.description.contains(#"column 0 "t" contains TEXT, not Int"#) == true)
         let row = try #require(try await database.query("SELECT 1").collect().first)
         for column in [-1, 1] { #expect(throws: DqliteDecodingError.self) { try row[column].decode(Int?.self) } }
         for duration in [Duration.seconds(Int64.max), .seconds(Int64.min), .zero, .seconds(1e19), .seconds(-1e19)] {

@@ -85,7 +85,8 @@ public struct DqliteBatchOutput: Sendable {
 
     private func error(_ code: DqliteError.Code, _ message: String, cause: (any Error)? = nil) -> DqliteError {
         DqliteError(
-            code, outcome: self.outcome, reason: message, underlyingError: cause, sql: self.element.query.sql,
+            code, outcome: self.outcome, reason: cause == nil ? message : nil, message: message, underlyingError: cause,
+            sql: self.element.query.sql,
             file: self.element.file, line: self.element.line)
     }
 }

@@ -79,7 +79,10 @@ final class LeaderBoard: Sendable {
     private var noLeader: DqliteError {
         let (isRunning, lastError) = self.state.withLock { ($0.isRunning, $0.lastError) }
         return DqliteError(
-            .noLeader, reason: isRunning ? "no leader was found in time" : "the client is not running; call run()",
+            .noLeader,
+            reason: isRunning
+                ? "no leader was found in time, which needs a majority of the voters"
+                : "the client is not running; call run()",
             underlyingError: lastError)
     }
 

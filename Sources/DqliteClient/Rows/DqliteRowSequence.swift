@@ -103,7 +103,7 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         func converted(_ error: DqliteDecodingError) -> DqliteError {
             self.within(
                 DqliteError(
-                    .decoding, outcome: self.outcome, reason: error.description, underlyingError: error,
+                    .decoding, outcome: self.outcome, message: error.description, underlyingError: error,
                     file: error.file, line: error.line))
         }
     }

@@ -1,6 +1,7 @@
 import DqliteFraming
 import DqliteProtocol
 import DqliteThreads
+import DqliteTransport
 import NIOCore
 import NIOPosix
 
@@ -63,7 +64,7 @@ struct PeerClient: Sendable {
                 let hint = "if the cluster requires TLS, give this node certificates (--tls-certificate)"
                 failure = .unreachable(address, reason: "\(PeerClientError.closed); \(hint)")
             } catch {
-                failure = .unreachable(address, reason: "\(error)")
+                failure = .unreachable(address, reason: error.connectionProblem)
             }
         }
         throw failure

@@ -270,12 +270,12 @@ final class PeerLink: @unchecked Sendable {
     private func failed(_ error: any Error) {
         self.waiting = []
         self.failures += 1
-        let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
-        self.lastFailure.withLock { $0 = "\(cause)" }
+        let cause = error.connectionProblem
+        self.lastFailure.withLock { $0 = cause }
         if self.failures == 1 || self.failures % 64 == 0 {
             self.logger.info(
                 "Cannot connect to another node",
-                metadata: ["dqlite.peer": "\(self.id)", "peer.address": "\(self.address)", "error": "\(error)"])
+                metadata: ["dqlite.peer": "\(self.id)", "peer.address": "\(self.address)", "error": "\(cause)"])
         }
         guard !self.isStopped else { return }
         self.reached(self.id, nil)

@@ -12,7 +12,7 @@ extension Setting {
     static let groups: [(title: String, settings: [Setting])] = [
         ("The node and its cluster", Self.cluster), ("Security", Self.security), ("The process", Self.process),
         ("Consensus", Self.consensus), ("Statements and storage", Self.storage),
-        ("Continuous backup", Self.continuousBackup), ("Clients", Self.clients),
+        ("Backups", Self.scheduledBackups + Self.continuousBackup), ("Clients", Self.clients),
     ]
 
     // MARK: The node and its cluster
@@ -74,8 +74,8 @@ extension Setting {
     static let restored = Setting(
         "restored", .yesOrNo, \.node.isRestored, property: "isRestored", form: .toggle,
         help: """
-            The data directory or its machine was restored from an old copy. The node does not vote until a leader has \
-            brought it up to date. Use this for one start, and only on a minority of the voters.
+            The data directory or its machine was restored to an earlier time. The node does not vote until a leader \
+            has brought it up to date. Use this for one start, and only on a minority of the voters.
             """)
 
     static let http = Setting(
@@ -257,16 +257,6 @@ extension Setting {
             "log-archive", property: "logArchive", form: .hidden,
             help: "A directory for log files that the node no longer needs."
         ) { value, settings in settings.node.logArchive = value.text },
-        Setting(
-            "backup-dir", SettingFormat.path.optional, \.node.backups.directory, property: "backups.directory",
-            help: "A directory for regular backups of all databases, which nodes can share. Without it, there are none."
-        ),
-        Setting(
-            "backup-interval", .duration.from(.seconds(1), to: Quantity.longestDuration), \.node.backups.interval,
-            property: "backups.interval", help: "The time from the end of a backup to the start of the next one."),
-        Setting(
-            "backup-count", .count.from(1), \.node.backups.count, property: "backups.count",
-            help: "The number of backups to keep in --backup-dir."),
     ]
 
     // MARK: Clients
@@ -283,7 +273,7 @@ extension Setting {
             help: "The maximum number of databases."),
         Setting(
             "maximum-dumps", .count.from(1), \.node.limits.dumps, property: "limits.dumps",
-            help: "The maximum number of concurrent dumps. Each needs disk space for a copy of its database."),
+            help: "The maximum number of concurrent dumps. Each needs as much disk space as its database."),
         Setting(
             "maximum-frame-size", .size.from(4096, to: 64 << 20), \.node.limits.frameSize,
             property: "limits.frameSize", help: "The maximum size of a request, and of each part of a result."),

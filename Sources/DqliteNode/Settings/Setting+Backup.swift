@@ -1,5 +1,18 @@
-/// The settings of the continuous backup.
+/// The settings of backups.
 extension Setting {
+    static let scheduledBackups: [Setting] = [
+        Setting(
+            "backup-dir", SettingFormat.path.optional, \.node.backups.directory, property: "backups.directory",
+            help: "A directory for regular backups of all databases, which nodes can share. Without it, there are none."
+        ),
+        Setting(
+            "backup-interval", .duration.from(.seconds(1), to: Quantity.longestDuration), \.node.backups.interval,
+            property: "backups.interval", help: "The time from the end of a backup to the start of the next one."),
+        Setting(
+            "backup-count", .count.from(1), \.node.backups.count, property: "backups.count",
+            help: "The number of backups to keep in --backup-dir."),
+    ]
+
     static let continuousBackup: [Setting] =
         [
             .backupTo,

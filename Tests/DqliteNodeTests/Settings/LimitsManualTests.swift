@@ -23,7 +23,7 @@ import Testing
             "Statements in a batch": "\(AtomicBatch.maximumStatements)",
             "Receipts of a node": Self.size(engine.maximumReceiptMemory),
             "Rows in a receipt": Self.size(StatementRunner.maximumReceiptSize),
-            "Reads, and writes, of a database": "\(CallLimits.maximumRequests)",
+            "Reads, and writes, of a database at a time": "\(CallLimits.maximumRequests)",
             "Transactions on a remote leader": "\(CallLimits.maximumSessions)",
             "Requests and open results": "\(DqliteConnectionConfiguration().maximumQueuedRequests)",
             "Unread rows in memory": Self.size(PartQueue.maximumMemory),
