@@ -29,8 +29,8 @@ extension DqliteDatabase {
     /// ```swift
     /// try await database.run { try await server.run() }
     /// ```
-    /// `body` begins when the database is ready, and is canceled if the database fails. This
-    /// function handles no signals, so let the server in `body` return at SIGTERM.
+    /// `body` begins when the database is ready, and is canceled if the database fails. This function handles no
+    /// signals, so let the server in `body` return at SIGTERM.
     ///
     /// - Throws: The error of `body`, or that of ``run()``.
     @_disfavoredOverload @discardableResult
