@@ -158,7 +158,7 @@ struct EngineStatementTests {
             Issue.record("the query did not fail")
             return
         }
-        #expect(error == EngineError(code: 1, message: "integer overflow"))
+        #expect(error == EngineError(code: 1, quoting: "integer overflow"))
         #expect(sink.now.partCount > 0)
         #expect(try session.query("SELECT 1").rows == [[.integer(1)]])
     }
