@@ -273,7 +273,7 @@ let package = Package(
 
         // Test programs that run nodes in separate processes.
         .target(
-            name: "NodeProcess", dependencies: ["CSQLite", "TestSupport"], path: "Tests/NodeProcess",
+            name: "NodeProcess", dependencies: ["CSQLite", "TestSupport"], path: "Tests/Harnesses/Support/NodeProcess",
             swiftSettings: settings),
         .executableTarget(
             name: "crash-test",
@@ -282,9 +282,9 @@ let package = Package(
                 "NodeProcess", "TestSupport", .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
             ],
-            path: "Tests/CrashTest", swiftSettings: settings),
+            path: "Tests/Harnesses/Crash", swiftSettings: settings),
         .target(
-            name: "TortureChecks", dependencies: ["CSQLite", "TestSupport"], path: "Tests/TortureChecks",
+            name: "TortureChecks", dependencies: ["CSQLite", "TestSupport"], path: "Tests/Harnesses/Torture/Checks",
             swiftSettings: settings),
         .executableTarget(
             name: "torture",
@@ -298,13 +298,15 @@ let package = Package(
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
-            path: "Tests/Torture", swiftSettings: settings),
+            path: "Tests/Harnesses/Torture/Command", swiftSettings: settings),
         // The examples of docs/functions.md. Its generated files are committed, because they need an extension.
         .executableTarget(
             name: "vector-search",
             dependencies: ["Dqlite", "DqliteTesting", "TestSupport", .product(name: "Logging", package: "swift-log")],
             path: "Tests/VectorSearch", exclude: ["Migrations", "Queries", "queries.conf"], swiftSettings: settings),
-        .target(name: "SoakChecks", dependencies: ["TestSupport"], path: "Tests/SoakChecks", swiftSettings: settings),
+        .target(
+            name: "SoakChecks", dependencies: ["TestSupport"], path: "Tests/Harnesses/Soak/Checks",
+            swiftSettings: settings),
         .executableTarget(
             name: "soak",
             dependencies: [
@@ -313,7 +315,7 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
-            path: "Tests/Soak", swiftSettings: settings),
+            path: "Tests/Harnesses/Soak/Command", swiftSettings: settings),
 
         // Tests.
         .testTarget(
@@ -402,7 +404,7 @@ let package = Package(
         // A simulated disk for logs, which can lose and tear writes.
         .target(
             name: "LogSimulation", dependencies: ["DqliteLog", "DqliteProtocol", "DqliteWire", "TestSupport"],
-            path: "Tests/LogSimulation", swiftSettings: settings),
+            path: "Tests/Harnesses/Events/Log", swiftSettings: settings),
         // Simulated clusters in one process and in simulated time.
         .target(
             name: "DqliteSimulation",
@@ -413,11 +415,11 @@ let package = Package(
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ],
-            path: "Tests/DqliteSimulation", swiftSettings: settings),
+            path: "Tests/Harnesses/Events/Cluster", swiftSettings: settings),
         .executableTarget(
             name: "simulate",
             dependencies: ["DqliteSimulation", .product(name: "ArgumentParser", package: "swift-argument-parser")],
-            path: "Tests/Simulate", swiftSettings: settings),
+            path: "Tests/Harnesses/Events/Command", swiftSettings: settings),
         .testTarget(
             name: "DqliteSimulationTests", dependencies: ["DqliteLog", "DqliteSimulation", "TestSupport"],
             swiftSettings: settings),

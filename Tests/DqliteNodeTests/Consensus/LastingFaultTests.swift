@@ -7,7 +7,7 @@ import Testing
 @testable import DqliteLog
 @testable import DqliteNode
 
-/// Tests that a healthy majority makes progress (rule 51). `Benchmarks/Faults` does the same with real processes.
+/// Tests that a healthy majority makes progress (rule 51). `Tests/Harnesses/Faults` does the same with real processes.
 @Suite struct LastingFaultTests {
     private func leader() -> CoreOfVoter {
         let node = CoreOfVoter()

@@ -1,7 +1,7 @@
 import Foundation
 import TestSupport
 
-/// The folder of a machine, together with the changes that no sync has made durable. `Tests/SimulatedSystem/files.c`
+/// The folder of a machine, together with the changes that no sync has made durable. `Tests/Harnesses/SimulatedSystem/files.c`
 /// records these.
 struct SimulatedDisk: Sendable {
     private struct Change {

@@ -36,7 +36,7 @@ struct Simulate: ParsableCommand {
 
     /// Has the options `--seed` and `--keep`.
     @ParentCommand var torture: Torture
-    @Option(help: "The path of the library from Tests/SimulatedSystem.") var library: String
+    @Option(help: "The path of the library from Tests/Harnesses/SimulatedSystem.") var library: String
     @Option(help: "The number of seeds, beginning with that of --seed.") var seeds: Int?
     @Option(help: "Begin no further seed after this time.") var seconds: Int?
     @Option(help: "The simulated seconds with faults. With this option, no fault lasts.") var duration: Int?

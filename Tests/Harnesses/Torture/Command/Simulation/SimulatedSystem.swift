@@ -1,6 +1,6 @@
 import Foundation
 
-/// The controls of the library in `Tests/SimulatedSystem`, which must be preloaded.
+/// The controls of the library in `Tests/Harnesses/SimulatedSystem`, which must be preloaded.
 enum SimulatedSystem {
     private static func function<Function>(_ name: String) -> Function {
         guard let address = dlsym(dlopen(nil, RTLD_NOW), name) else {

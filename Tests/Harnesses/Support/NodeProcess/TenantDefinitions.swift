@@ -1,7 +1,7 @@
 import CSQLite
 
 /// A function and a collation for an index of tenants. Plain SQLite gets them too, to check their copies. The nodes of
-/// a soak get them from `Tests/SoakExtension`.
+/// a soak get them from `Tests/Harnesses/Soak/Extension`.
 package enum TenantDefinitions {
     package static func index(on table: String) -> String {
         "CREATE INDEX IF NOT EXISTS tag ON \(table) ((remainder(id) || '') COLLATE backward)"
