@@ -9,7 +9,9 @@ import pathlib
 import statistics
 import subprocess
 import sys
-import tempfile
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "Tests/Harnesses/Support"))
+from local_nodes import local_nodes
 
 HERE = pathlib.Path(__file__).resolve().parent
 SELECTS = 10_000
@@ -39,21 +41,16 @@ def compare(folder: str, address: str, rounds: int) -> None:
 
 
 def main(dqlite: str, rounds: str = "15") -> None:
-    with tempfile.TemporaryDirectory() as folder:
+    with local_nodes(dqlite) as (node,):
+        folder = str(node.folder.parent)
         run(HERE / "../../scripts/install-c", folder)
         run("cc", "-O2", f"-I{folder}/include", HERE / "selects.c", f"-L{folder}/lib", f"-Wl,-rpath,{folder}/lib",
             "-ldqlite-client", "-o", f"{folder}/c")
         run("go", "build", "-o", f"{folder}/go", HERE / "go/selects.go",
             GO111MODULE="off", GOFLAGS="", GOPATH="/usr/share/gocode")
-        command = [dqlite, "node", "--address", "127.0.0.1:0", "--data-dir", f"{folder}/data", "--log-level", "error"]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as node:
-            try:
-                assert node.stdout
-                address = node.stdout.readline().split("address=")[1].strip()
-                run(dqlite, "sql", "--members", address, "benchmark", SCHEMA)
-                compare(folder, address, int(rounds))
-            finally:
-                node.kill()
+        node.start("--log-level", "error")
+        run(dqlite, "sql", "--members", node.address, "benchmark", SCHEMA)
+        compare(folder, node.address, int(rounds))
 
 
 if len(sys.argv) not in (2, 3):

@@ -8,8 +8,10 @@ import pathlib
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "Tests/Harnesses/Support"))
+from local_nodes import local_nodes
 
 SCHEMA = """
     CREATE TABLE item (id INTEGER PRIMARY KEY, name TEXT, price REAL, note TEXT, code BLOB);
@@ -29,28 +31,24 @@ def load(command: list[str], dump: pathlib.Path) -> tuple[float, bytes]:
 
 
 def main(dqlite: str, rows: str = "200000", rounds: str = "5") -> None:
-    with tempfile.TemporaryDirectory() as folder:
-        dump = pathlib.Path(folder, "dump.sql")
+    with local_nodes(dqlite) as (node,):
+        folder = node.folder.parent
+        dump = folder / "dump.sql"
         dump.write_bytes(subprocess.check_output(["sqlite3", ":memory:", SCHEMA.format(rows=int(rows)), ".dump"]))
-        arguments = ["node", "--id", "1", "--address", "127.0.0.1:0", "--data-dir", f"{folder}/node"]
-        with subprocess.Popen([dqlite, *arguments, "--log-level", "error"], stdout=subprocess.PIPE, text=True) as node:
-            try:
-                assert node.stdout
-                sql = [dqlite, "sql", "--members", node.stdout.readline().strip().rpartition("address=")[2]]
-                times: dict[str, list[float]] = {}
-                for number in range(int(rounds)):
-                    commands = {
-                        "sqlite3": ["sqlite3", f"{folder}/{number}.db"],
-                        "dqlite sql": [*sql, f"whole{number}"],
-                        "dqlite sql --split-transactions": [*sql, "--split-transactions", f"split{number}"],
-                    }
-                    results = {name: load(command, dump) for name, command in commands.items()}
-                    if len({summary for _, summary in results.values()}) != 1:
-                        sys.exit(f"error: the loaded rows differ: {results}")
-                    for name, (seconds, _) in results.items():
-                        times.setdefault(name, []).append(seconds)
-            finally:
-                node.terminate()
+        node.start("--id", "1", "--log-level", "error")
+        sql = [dqlite, "sql", "--members", node.address]
+        times: dict[str, list[float]] = {}
+        for number in range(int(rounds)):
+            commands = {
+                "sqlite3": ["sqlite3", f"{folder}/{number}.db"],
+                "dqlite sql": [*sql, f"whole{number}"],
+                "dqlite sql --split-transactions": [*sql, "--split-transactions", f"split{number}"],
+            }
+            results = {name: load(command, dump) for name, command in commands.items()}
+            if len({summary for _, summary in results.values()}) != 1:
+                sys.exit(f"error: the loaded rows differ: {results}")
+            for name, (seconds, _) in results.items():
+                times.setdefault(name, []).append(seconds)
         print(f"{rows} rows, {dump.stat().st_size / 1e6:.1f} MB of SQL, medians of {rounds} rounds")
         for name, samples in times.items():
             median = statistics.median(samples)

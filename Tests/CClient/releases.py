@@ -10,13 +10,12 @@ import subprocess
 import sys
 import tempfile
 
-from cluster import Cluster
-from run import CALM, TIME_LIMIT, expect, run, test_with_sanitizers
+from run import CALM, TIME_LIMIT, expect, run, running, test_with_sanitizers
 
 
 def test_commands(command, node, upgrade_status, upgrade_text):
     print(f"{command} with nodes of {node}")
-    with Cluster(node, *CALM) as cluster:
+    with running(node, *CALM) as cluster:
         members = f"--members={cluster.members}"
         run(command, "import", members, "shop", "shop.db")
         size = run(command, "sql", members, "shop", "SELECT sum(length(a)) AS size FROM t")

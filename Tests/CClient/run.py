@@ -10,14 +10,17 @@ import os
 import pathlib
 import re
 import shlex
+import signal
 import socket
 import ssl
 import subprocess
 import sys
 import tempfile
 import threading
+from types import SimpleNamespace
 
-from cluster import Cluster
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "Harnesses/Support"))
+from local_nodes import local_nodes
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -50,6 +53,17 @@ def started(*command):
             process.kill()
 
 
+@contextlib.contextmanager
+def running(dqlite, *flags, size=3):
+    """Runs a cluster until the end of the block. The flags are for `dqlite node`."""
+    with local_nodes(dqlite, size) as nodes:
+        for node in nodes:
+            # Unlike --members, --join needs no election, so a cluster with a long election timeout forms quickly too.
+            node.start(*flags, *(["--join", nodes[0].address] if node is not nodes[0] else []))
+        by_address = {node.address: node for node in nodes}
+        yield SimpleNamespace(nodes=by_address, addresses=list(by_address), members=",".join(by_address))
+
+
 def example(name, cluster):
     """Saves the example of the guide whose first line is a comment with this file name."""
     (code,) = re.findall(rf"^```\w+\n((?://|#) {re.escape(name)}\n.*?)^```$", GUIDE, re.MULTILINE | re.DOTALL)
@@ -69,11 +83,12 @@ def test_with_sanitizers(dqlite):
         *BINDINGS.glob("*.c"), "-lprotobuf-c", "-DDQLITE_CLIENT_OPENSSL", "-lssl", "-lcrypto", "-lsqlite3",
         "-o", "tests")
     run("./tests", "mocks")
-    with Cluster(dqlite, *CALM) as cluster:
+    with running(dqlite, *CALM) as cluster:
         run("./tests", "statements", cluster.members)
-    with Cluster(dqlite, *QUICK) as cluster, started("./tests", "failover", cluster.members) as tests:
+    with running(dqlite, *QUICK) as cluster, started("./tests", "failover", cluster.members) as tests:
         for verb, address in map(str.split, tests.stdout):
-            {"kill": cluster.kill, "freeze": cluster.freeze, "start": cluster.start}[verb](address)
+            node = cluster.nodes[address]
+            node.send_signal(signal.SIGSTOP) if verb == "freeze" else {"kill": node.kill, "start": node.start}[verb]()
             tests.stdin.write("\n")
         expect(tests.wait(), 0)
 
@@ -109,7 +124,7 @@ def test_tls(dqlite):
     def flags(name):
         return [*files(name), *CALM]
 
-    with Cluster(dqlite, *flags("named"), "--permissions=permissions", size=2) as cluster:
+    with running(dqlite, *flags("named"), "--permissions=permissions", size=2) as cluster:
         # The follower names the leader by an address that the certificate lacks.
         follower = cluster.addresses[1].replace("127.0.0.1", "localhost")
         check("success", follower)
@@ -120,7 +135,7 @@ def test_tls(dqlite):
         check("from another authority", cluster.members, ca="other/ca.crt")
         check("unknown ca", cluster.members, client="other/shop", name="localhost")
         check("cannot use missing.crt", follower, client="missing")
-    with Cluster(dqlite, size=1) as cluster:
+    with running(dqlite, size=1) as cluster:
         check("does not use TLS", cluster.members)
     for host, name, announced in [
         ("localhost", "", "localhost"), ("127.0.0.1", "db.example.", "db.example"), ("127.0.0.1", "", None),
@@ -129,7 +144,7 @@ def test_tls(dqlite):
         in_swift = [dqlite, "sql", f"--members={host}:PORT", *files("shop"), "shop", "SELECT 1"]
         expect(announced_name(in_c), announced)
         expect(announced_name(in_swift + [f"--tls-server-name={name}"] * bool(name)), announced)
-    with Cluster(dqlite, *flags("node")) as cluster:
+    with running(dqlite, *flags("node")) as cluster:
         print("secure.go")
         run("go", "build", "-o", "secure", example("secure.go", cluster),
             GO111MODULE="off", GOFLAGS="", GOPATH="/usr/share/gocode")
@@ -175,7 +190,7 @@ def test_examples(dqlite, flags):
     assert len(source.read_text().splitlines()) <= 40
     static = shlex.split(run("pkg-config", "--static", "--cflags", "--libs", "dqlite-client"))
     run("cc", "-std=c11", *WARNINGS, source, "-Wl,-Bstatic", *static, "-Wl,-Bdynamic", "-o", "visits")
-    with Cluster(dqlite, *QUICK) as cluster:
+    with running(dqlite, *QUICK) as cluster:
         expect(run("./visits", cluster.members, "1").split()[0], "1")
         with started("./visits", cluster.members, "1000000000") as visits:
             first_leader = None
@@ -184,14 +199,14 @@ def test_examples(dqlite, flags):
                 expect(int(total), number)
                 if not first_leader:
                     first_leader = leader
-                    cluster.kill(leader)
+                    cluster.nodes[leader].kill()
                 elif leader != first_leader:
                     break
             else:
                 raise AssertionError("the example ended before it found another leader")
 
     print("docs/clients.md")
-    with Cluster(dqlite, *CALM) as cluster:
+    with running(dqlite, *CALM) as cluster:
         run("cc", "-std=c11", *WARNINGS, example("notes.c", cluster), *flags, "-o", "notes")
         expect(run("./notes"), "1 hello\n")
         run("cc", "-std=c11", *WARNINGS, example("watch.c", cluster), *flags, "-o", "watch")
@@ -206,7 +221,7 @@ def test_examples(dqlite, flags):
 
 
 def test_other_languages(dqlite, python):
-    with Cluster(dqlite, *CALM) as cluster:
+    with running(dqlite, *CALM) as cluster:
         for name in ["pool.py", "dbapi.py", "alchemy.py"]:
             print(name)
             expect(run(python, example(name, cluster)), "hello\n")

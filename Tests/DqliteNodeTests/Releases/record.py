@@ -13,6 +13,7 @@ import json
 import random
 import re
 import shutil
+import signal
 import socket
 import sqlite3
 import struct
@@ -20,9 +21,11 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-import time
 from contextlib import closing
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "Harnesses/Support"))
+from local_nodes import local_nodes, wait_until
 
 OPEN, EXEC_SQL, ADD = 3, 8, 12
 FAILURE = 0
@@ -37,26 +40,11 @@ def word(value):
     return struct.pack("<Q", value)
 
 
-def free_address():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{probe.getsockname()[1]}"
-
-
-def wait_until(condition, pause=0.02):
-    deadline = time.monotonic() + 60
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError("the nodes did not reach the expected state")
-        time.sleep(pause)
-
-
 class Connection:
     """A client in the dqlite encoding."""
 
-    def __init__(self, address):
-        host, port = address.split(":")
-        self.socket = socket.create_connection((host, int(port)), timeout=60)
+    def __init__(self, port):
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
         self.socket.sendall(word(1))
 
     def send(self, kind, body):
@@ -73,33 +61,26 @@ class Connection:
 
 
 class Cluster:
-    """Nodes in a temporary folder. Node 1 is the leader."""
+    """Nodes in a temporary folder. Node 1 is the leader, and node 6 never runs. Each case ends all its nodes."""
 
-    def __init__(self, program, folder):
-        self.program, self.folder = program, folder
-        self.addresses, self.processes, self.statements = {}, {}, []
-        self.random = random.Random(1)
-        self.flags = []
+    def __init__(self, program, nodes):
+        self.program, self.folder, self.nodes = program, nodes[0].folder.parent, dict(enumerate(nodes, 1))
+        self.statements, self.flags, self.random = [], [], random.Random(1)
 
     def start(self, node, role="voter", waits=True):
-        address = self.addresses.setdefault(node, free_address())
-        arguments = ["node", "--id", str(node), "--address", address, "--data-dir", self.folder / str(node)]
-        arguments += ["--log-segment-size", "1MiB", "--log-level", "error", *self.flags]
+        flags = ["--id", str(node), "--log-segment-size", "1MiB", "--log-level", "error", *self.flags]
         if node != 1:
-            arguments += ["--join", self.addresses[1], "--role", role]
-        self.processes[node] = subprocess.Popen([self.program, *arguments], stdout=subprocess.PIPE)
-        if waits and not self.processes[node].stdout.readline().startswith(b"READY"):
-            raise RuntimeError(f"node {node} did not start")
+            flags += ["--join", self.nodes[1].address, "--role", role]
+        self.nodes[node].start(*flags, waits=waits)
 
     def end(self, *nodes, kills):
-        processes = [self.processes.pop(node) for node in nodes]
-        for process in processes:
-            process.kill() if kills else process.terminate()
-        for process in processes:
-            process.wait()
+        for node in nodes:
+            self.nodes[node].send_signal(signal.SIGKILL if kills else signal.SIGTERM)
+        for node in nodes:
+            self.nodes[node].wait()
 
     def connect(self):
-        connection = Connection(self.addresses[1])
+        connection = Connection(self.nodes[1].port)
         connection.call(OPEN, text("test") + word(0) + text(""))
         return connection
 
@@ -159,11 +140,11 @@ def cluster_killed(cluster):
     cluster.write()
     cluster.end(3, kills=True)
     cluster.write()
-    writer, administrator, address = cluster.connect(), cluster.connect(), free_address()
+    writer, administrator, address = cluster.connect(), cluster.connect(), cluster.nodes[6].address
     cluster.end(2, kills=True)
     writer.send(EXEC_SQL, word(0) + text("INSERT INTO scratch VALUES ('un' || 'committed')"))
     administrator.send(ADD, word(9) + text(address))
-    wait_until(lambda: all(cluster.log_contains(n, v) for n in (1, 4) for v in ("uncommitted", address)))
+    wait_until(lambda: all(cluster.log_contains(n, v) for n in (1, 4) for v in ("uncommitted", address)), 60, 0.02)
     cluster.end(1, 4, 5, kills=True)
 
 
@@ -175,14 +156,14 @@ def snapshot(cluster):
         cluster.execute("DELETE FROM scratch", f"INSERT INTO scratch VALUES (printf('%.*c', 400000, '{letter}'))")
     cluster.execute("DELETE FROM scratch")
     # An idle node writes a checkpoint after 30 seconds, and then truncates its log.
-    wait_until(lambda: not first.exists())
+    wait_until(lambda: not first.exists(), limit=60)
     cluster.start(2)
     cluster.write()
     installing = cluster.folder / "3/installing"
     while not installing.exists():
         shutil.rmtree(installing.parent, ignore_errors=True)
         cluster.start(3, "standby", waits=False)
-        wait_until(lambda: installing.exists() or (installing.parent / "databases/test").exists(), pause=0)
+        wait_until(lambda: installing.exists() or (installing.parent / "databases/test").exists(), 60, pause=0)
         cluster.end(3, kills=True)
     cluster.write()
     cluster.end(1, 2, kills=True)
@@ -197,14 +178,13 @@ class Backup:
 
     def restart(self):
         """Kills all nodes, and starts them with the backup."""
-        nodes = list(self.cluster.processes)
-        self.cluster.end(*nodes, kills=True)
+        self.cluster.end(1, 2, 3, kills=True)
         self.cluster.flags = ["--backup-to", self.folder, "--backup-to-interval", "300ms"]
-        for node in nodes:
+        for node in 1, 2, 3:
             self.cluster.start(node, waits=False)
 
     def run(self, *arguments):
-        members = ",".join(self.cluster.addresses.values())
+        members = ",".join(self.cluster.nodes[node].address for node in (1, 2, 3))
         subprocess.run([self.cluster.program, *arguments, "--members", members], check=True, stdout=subprocess.DEVNULL)
 
     def store(self, statements, deleted=(), restarts=False):
@@ -218,7 +198,7 @@ class Backup:
         if restarts:
             self.restart()
         count = len(self.moments)
-        wait_until(lambda: self.note_moment(statements, deleted) > count, pause=0.3)
+        wait_until(lambda: self.note_moment(statements, deleted) > count, limit=60, pause=0.3)
 
     def note_moment(self, statements, deleted):
         """Notes the newest moment if it has all changes, and returns the number of noted moments."""
@@ -270,12 +250,9 @@ def anonymous(member):
 
 
 def record(case, program, target):
-    with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(program, Path(folder))
-        try:
-            case(cluster)
-        finally:
-            cluster.end(*cluster.processes, kills=True)
+    with local_nodes(program, 6) as nodes:
+        cluster = Cluster(program, nodes)
+        case(cluster)
         if cluster.statements:
             (cluster.folder / "statements.sql").write_text("".join(cluster.statements), encoding="utf-8")
         with tarfile.open(target / (case.__name__.replace("_", "-") + ".tar.gz"), "w:gz") as archive:

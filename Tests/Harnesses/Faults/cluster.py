@@ -2,34 +2,26 @@
 
 import contextlib
 import json
-import os
 import pathlib
 import queue
 import re
 import socket
 import struct
 import subprocess
-import tempfile
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "Support"))
+from local_nodes import LocalNode, local_nodes, wait_until
 
 
 def spawn(body: Callable[..., object], *arguments: object) -> threading.Thread:
     thread = threading.Thread(target=body, args=arguments, daemon=True)
     thread.start()
     return thread
-
-
-def wait_until(condition: Callable[[], object], limit: float = 120) -> float:
-    """Returns the seconds until the condition holds."""
-    start = time.monotonic()
-    while not condition():
-        if time.monotonic() - start > limit:
-            raise TimeoutError(f"nothing happened within {limit} seconds")
-        time.sleep(0.05)
-    return time.monotonic() - start
 
 
 class Link:
@@ -97,37 +89,32 @@ class Session:
 
 
 class Node:
-    def __init__(self, folder: pathlib.Path, has_link: bool) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.port: int = free.getsockname()[1]
-        self.folder, self.link = folder, Link(self.port)
+    def __init__(self, local: LocalNode, has_link: bool) -> None:
+        self.local, self.folder, self.port, self.link = local, local.folder, local.port, Link(local.port)
         self.address = f"127.0.0.1:{self.link.listener.getsockname()[1] if has_link else self.port}"
-        self.process: subprocess.Popen[bytes]
 
     @property
     def log(self) -> str:
-        return self.folder.with_suffix(".log").read_text()
+        return self.local.log.read_text()
 
     def memory(self) -> int:
         """Returns the peak of the resident memory since the last call, in bytes."""
-        process = pathlib.Path(f"/proc/{self.process.pid}")
+        process = pathlib.Path(f"/proc/{self.local.process.pid}")
         peak = int((process / "status").read_text().partition("VmHWM:")[2].split()[0]) * 1024
         (process / "clear_refs").write_text("5")
         return peak
 
 
 class Cluster:
-    def __init__(self, dqlite: str, folder: pathlib.Path, count: int, flags: Sequence[str], is_faulty: bool) -> None:
-        self.dqlite, self.folder, self.flags, self.is_faulty = dqlite, folder, flags, is_faulty
-        self.nodes = [Node(folder / f"node{number}", is_faulty) for number in range(count)]
+    def __init__(self, dqlite: str, nodes: list[LocalNode], flags: Sequence[str], is_faulty: bool) -> None:
+        self.dqlite, self.folder, self.flags, self.is_faulty = dqlite, nodes[0].folder.parent, flags, is_faulty
+        self.nodes = [Node(node, is_faulty) for node in nodes]
         self.members = ",".join(node.address for node in self.nodes)
 
     def start(self, node: Node) -> None:
-        command = [self.dqlite, "node", "--address", f"127.0.0.1:{node.port}", "--advertise", node.address]
-        command += ["--members", self.members, "--data-dir", str(node.folder), "--log-level", "info", *self.flags]
+        flags = ["--advertise", node.address, "--members", self.members, "--log-level", "info", *self.flags]
         disk = {"LD_PRELOAD": str(self.folder / "disk.so"), "FAULTY_DISK": str(node.folder)} if self.is_faulty else {}
-        with node.folder.with_suffix(".log").open("ab") as log:
-            node.process = subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | disk)
+        node.local.start(*flags, waits=False, **disk)
 
     def status(self) -> Any:
         command = [self.dqlite, "status", "--members", self.members, "--format", "json"]
@@ -157,22 +144,13 @@ class Cluster:
 
 @contextlib.contextmanager
 def running(dqlite: str, count: int = 3, flags: Sequence[str] = (), is_faulty: bool = False) -> Iterator[Cluster]:
-    with tempfile.TemporaryDirectory() as folder:
+    with local_nodes(dqlite, count) as nodes:
+        cluster = Cluster(dqlite, nodes, flags, is_faulty)
         if is_faulty:
             source = pathlib.Path(__file__).with_name("faulty_disk.c")
-            subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{folder}/disk.so", source], check=True)
-        cluster = Cluster(dqlite, pathlib.Path(folder), count, flags, is_faulty)
+            subprocess.run(["cc", "-shared", "-fPIC", "-o", cluster.folder / "disk.so", source], check=True)
         for node in cluster.nodes:
             cluster.start(node)
-        try:
-            wait_until(lambda: cluster.status().get("healthy") and len(cluster.status()["members"]) == count)
-            wait_until(cluster.elections, limit=5)
-            yield cluster
-        except (Exception, SystemExit):
-            for node in cluster.nodes:
-                print(node.address, *node.log.splitlines()[-12:], sep="\n")
-            raise
-        finally:
-            for node in cluster.nodes:
-                node.process.kill()
-                node.process.wait()
+        wait_until(lambda: cluster.status().get("healthy") and len(cluster.status()["members"]) == count)
+        wait_until(cluster.elections, limit=5)
+        yield cluster

@@ -27,7 +27,7 @@ def fill(node: Node, megabytes: int) -> None:
 def leave_behind(cluster: Cluster, leader: Node) -> Node:
     """Returns a node that has started again, and needs a snapshot of 250 MB over a link with 20 MB/s."""
     late = cluster.others(leader)[0]
-    late.process.kill()
+    late.local.kill()
     fill(leader, 250)
     late.link.rate = 20e6
     cluster.start(late)
@@ -39,7 +39,7 @@ def frozen_sender(dqlite: str) -> str:
     with running(dqlite, 4, SMALL_LOG, is_faulty=True) as cluster:
         leader = cluster.leader()
         late = leave_behind(cluster, leader)
-        leader.process.send_signal(signal.SIGSTOP)
+        leader.local.send_signal(signal.SIGSTOP)
         late.link.rate = float("inf")
         second = wait_until(lambda: late.log.count("Receiving a snapshot") > 1)
         rest = wait_until(lambda: cluster.leader(cluster.others(leader)))
@@ -54,7 +54,7 @@ def full_disk(dqlite: str) -> str:
         fill(leader, 40)
         wait_until(lambda: "The log cannot grow" in full.log)
         term = cluster.elections()
-        leader.process.kill()
+        leader.local.kill()
         elected = wait_until(lambda: cluster.elections() > term, limit=30)
         full.folder.with_suffix(".full").unlink()
         rest = wait_until(lambda: cluster.leader([full, other]))
@@ -69,7 +69,7 @@ def follower_cannot_apply(dqlite: str) -> str:
         stuck.folder.with_suffix(".packed").touch()
         Session(leader.port).run("CREATE TABLE t AS SELECT zeroblob(20000000) FROM (VALUES (1), (2), (3), (4))")
         reported = wait_until(lambda: "cannot apply" in str(cluster.status()), limit=30)
-        leader.process.terminate()
+        leader.local.send_signal(signal.SIGTERM)
         served = wait_until(lambda: cluster.leader([other]))
         stuck.folder.with_suffix(".packed").unlink()
         rest = wait_until(lambda: "cannot apply" not in str(cluster.status()), limit=30)

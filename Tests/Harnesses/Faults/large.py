@@ -58,7 +58,7 @@ def measure_plain(source: pathlib.Path) -> tuple[dict[str, float], str]:
 
 def has_spill_files(cluster: Cluster) -> bool:
     for node in cluster.nodes:
-        for link in pathlib.Path(f"/proc/{node.process.pid}/fd").iterdir():
+        for link in pathlib.Path(f"/proc/{node.local.process.pid}/fd").iterdir():
             with contextlib.suppress(OSError):
                 if "temporary-" in link.readlink().name:
                     return True
