@@ -35,13 +35,12 @@ package: ## Build tarballs and Debian packages of the program and the client for
 	@scripts/package
 
 test: ## Build everything and run all tests
-	@scripts/install-dependencies sqlite sqlite-shell protobuf openssl $(if $(filter Linux,$(shell uname)),c-dqlite shell)
+	@scripts/install-dependencies sqlite sqlite-shell protobuf openssl \
+	    $(if $(filter Linux,$(shell uname)),c-dqlite shell python)
 	@scripts/test
 
-test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=50)
-	@scripts/install-dependencies sqlite protobuf python pip c-dqlite go-dqlite c-client openssl micromamba browser
-	@scripts/install-dependencies package root-file-system curl
-	@scripts/test-long $(or $(MINUTES),50)
+test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=50, STAGES="A B")
+	@scripts/test-long $(or $(MINUTES),50) "$(STAGES)"
 
 lint: ## Check formatting and prose, and run the linters for other languages
 	@scripts/install-dependencies sqlite lint pip
