@@ -57,7 +57,11 @@ package final class DataDirectory: Sendable {
         }
         // A new name is durable only after its directory is synced. The node may have no right to read that directory,
         // if an administrator has created the data directory in it.
-        try? SnapshotFiles.syncDirectory(path + "/..")
+        do {
+            if access(path + "/..", R_OK) == 0 { try SnapshotFiles.syncDirectory(path + "/..") }
+        } catch {
+            throw DqliteNodeError(.dataDirectory, "\(error)")
+        }
         let descriptor = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
             throw DqliteNodeError(.dataDirectory, "cannot use the directory \(path): \(lastSystemError())")
