@@ -20,9 +20,8 @@ import Testing
             steps: lists.map { .readList($0.0.list) }, results: lists.map { .list($0.0, $0.1) }, start: start, end: end)
     }
 
-    private static func check(_ observations: [ListCheck.Observation], uncommitted: Set<UInt64> = []) -> String? {
-        var check = ListCheck(observations, uncommitted: uncommitted)
-        return check.violation()
+    private static func check(_ observations: [ListCheck.Observation]) -> String? {
+        ListCheck(observations).violation()
     }
 
     @Test func acceptsASerializableHistory() {
@@ -70,7 +69,10 @@ import Testing
     }
 
     @Test func findsElementsThatWereNeverCommitted() {
-        #expect(Self.check([Self.read([(Self.key, [1])], 2, 3)], uncommitted: [1]) != nil)
+        var failed = Self.append(1, 0, nil)
+        #expect(Self.check([failed, Self.read([(Self.key, [1])], 2, 3)]) == nil)
+        failed.isUncommitted = true
+        #expect(Self.check([failed, Self.read([(Self.key, [1])], 2, 3)]) != nil)
         #expect(Self.check([Self.read([(Self.key, [1])], 2, 3)]) != nil)
     }
 

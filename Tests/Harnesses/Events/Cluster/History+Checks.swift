@@ -4,15 +4,12 @@ extension History {
     func violation() -> String? { self.registerViolation() ?? self.listViolation() }
 
     private func listViolation() -> String? {
-        var uncommitted: Set<UInt64> = []
         var observations: [ListCheck.Observation] = []
         for operation in self.operations {
             var observation = ListCheck.Observation(
                 steps: operation.transaction.steps, start: operation.invoked.microseconds)
             switch operation.outcome {
-            case .notCommitted:
-                for case .append(_, let element) in operation.transaction.steps { uncommitted.insert(element) }
-                continue
+            case .notCommitted: observation.isUncommitted = true
             case .unknown where operation.transaction.isReadOnly: continue
             case .unknown: break
             case .committed(let results, _):
@@ -21,8 +18,7 @@ extension History {
             }
             observations.append(observation)
         }
-        var check = ListCheck(observations, uncommitted: uncommitted)
-        return check.violation()
+        return ListCheck(observations).violation()
     }
 
     private func registerViolation() -> String? {
