@@ -401,6 +401,7 @@ let package = Package(
             plugins: ["DqliteQueriesPlugin"]),
         .target(
             name: "TestSupport", dependencies: ["DqliteThreads"], path: "Tests/TestSupport", swiftSettings: settings),
+        .target(name: "TestTraits", path: "Tests/TestTraits", swiftSettings: settings),
         // A simulated disk for logs, which can lose and tear writes.
         .target(
             name: "LogSimulation", dependencies: ["DqliteLog", "DqliteProtocol", "DqliteWire", "TestSupport"],
@@ -486,6 +487,8 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+for target in package.targets where target.isTest { target.dependencies.append("TestTraits") }
 
 // For a filtered run, `scripts/test` names test targets and files to omit, as `TARGET` or `TARGET/PATH`.
 for name in Context.environment["SWIFT_DQLITE_OMITTED_TESTS"]?.split(separator: " ") ?? [] {

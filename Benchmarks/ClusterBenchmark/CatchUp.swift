@@ -52,7 +52,7 @@ struct CatchUp {
 
         let before = self.cluster.nodes.map { Double($0.memory.resident) }
         start = self.clock.now
-        try follower.start()
+        try await follower.start()
         let served = Double(follower.memory.resident)
         let stopFlag = StopFlag()
         let requests = self.cluster.requests

@@ -11,8 +11,6 @@ final class Cluster {
     let implementation: Implementation
     let nodes: [ClusterNode]
     let requests: NodeRequests
-    /// The number of times that a node has exited unexpectedly.
-    private(set) var crashes = 0
     private let group: MultiThreadedEventLoopGroup
     private let clock = ContinuousClock()
 
@@ -44,7 +42,7 @@ final class Cluster {
         let cluster = Cluster(implementation, nodes: nodes, group: group)
         do {
             for node in nodes {
-                try node.start()
+                try await node.start()
                 let leader = try await cluster.leader()
                 guard node.id != 1, !implementation.joinsAutomatically else { continue }
                 try await cluster.requests.add(id: node.id, address: node.address, through: leader.port)
@@ -66,19 +64,6 @@ final class Cluster {
         for node in self.nodes.reversed() where !node.stop() {
             printLine("  node \(node.id) of \(self.implementation.rawValue) did not stop cleanly:\n\(node.logTail())")
         }
-    }
-
-    /// Restarts the nodes that have exited unexpectedly.
-    ///
-    /// - Returns: `true` if there were any.
-    func restartCrashed() throws -> Bool {
-        let crashed = self.nodes.filter { !$0.isRunning }
-        for node in crashed {
-            self.crashes += 1
-            printLine("  node \(node.id) of \(self.implementation.rawValue) has crashed:\n\(node.logTail())")
-            try node.start()
-        }
-        return !crashed.isEmpty
     }
 
     // MARK: Leader

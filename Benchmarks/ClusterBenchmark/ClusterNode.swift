@@ -1,15 +1,6 @@
 import BenchmarkSupport
-import Dispatch
 import Foundation
 import NodeProcess
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 /// A node, which may or may not be running.
 final class ClusterNode {
@@ -19,7 +10,7 @@ final class ClusterNode {
     private let directory: URL
     /// The address of the node that created the cluster, or `nil` if this node did.
     private let first: String?
-    private var process: ServerProcess?
+    private var process: ChildProcess?
 
     init(_ implementation: Implementation, id: UInt64, port: Int, first: String?, in directory: URL) {
         self.implementation = implementation
@@ -35,15 +26,14 @@ final class ClusterNode {
     var dataDirectory: URL { self.directory.appending(path: self.name) }
     var isRunning: Bool { self.process?.isRunning ?? false }
 
-    func start() throws {
+    func start() async throws {
         self.forget()
-        let process = try ServerProcess(
-            self.implementation.executable,
-            self.implementation.arguments(
-                id: self.id, address: self.address, directory: self.dataDirectory, first: self.first),
-            errors: self.log)
+        let arguments = self.implementation.arguments(
+            id: self.id, address: self.address, directory: self.dataDirectory, first: self.first)
+        let process = try ChildProcess([self.implementation.executable.path] + arguments, errors: self.log.path)
         Cleanup.shared.add(process.id)
         self.process = process
+        try await process.ready()
     }
 
     func kill() {
@@ -56,13 +46,11 @@ final class ClusterNode {
     /// - Returns: `true` if the node stopped cleanly.
     func stop() -> Bool {
         guard let process else { return true }
-        let id = process.id
-        let killTimer = DispatchWorkItem { _ = systemKill(id, SIGKILL) }
-        DispatchQueue.global().asyncAfter(deadline: .now() + 30, execute: killTimer)
-        let status = process.stop()
-        killTimer.cancel()
-        self.forget()
-        return status == 0
+        defer { self.kill() }
+        process.signal(SIGTERM)
+        let deadline = ContinuousClock.now + .seconds(30)
+        while process.isRunning, ContinuousClock.now < deadline { usleep(1000) }
+        return process.status == 0
     }
 
     private func forget() {
@@ -87,5 +75,3 @@ final class ClusterNode {
         return text.split(separator: "\n").suffix(5).map { "    " + $0 }.joined(separator: "\n")
     }
 }
-
-private let systemKill: @Sendable (pid_t, CInt) -> CInt = { kill($0, $1) }

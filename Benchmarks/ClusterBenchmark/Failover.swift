@@ -1,10 +1,14 @@
 import BenchmarkSupport
 import DqliteClient
 import Foundation
+import NIOPosix
 
 /// Measures how long a client waits for the next acknowledged write after the leader is killed.
 struct Failover {
-    var setup: Setup
+    var sides: [Implementation]
+    var nodes: Int
+    var rounds: Int
+    var group: MultiThreadedEventLoopGroup
 
     /// Acknowledged rows are missing.
     struct MissingRows: Error { var what: String }
@@ -12,15 +16,15 @@ struct Failover {
     func run(in directory: URL) async throws -> Table {
         var sides: [(cluster: Cluster, acknowledged: Int, gaps: [Double])] = []
         defer { for side in sides { side.cluster.stop() } }
-        for implementation in self.setup.sides {
+        for implementation in self.sides {
             let cluster = try await Cluster.start(
-                implementation, nodes: self.setup.nodes, in: directory, group: self.setup.group)
+                implementation, nodes: self.nodes, in: directory, group: self.group)
             sides.append((cluster, 0, []))
             let connection = try await cluster.connect()
             try await connection.execute(DqliteQuery(unsafeSQL: GapWriter.schema))
             await connection.close()
         }
-        for _ in 0..<self.setup.rounds {
+        for _ in 0..<self.rounds {
             for index in sides.indices {
                 let (gap, acknowledged) = try await self.kill(
                     sides[index].cluster, acknowledged: sides[index].acknowledged)
@@ -53,7 +57,7 @@ struct Failover {
     /// - Returns: The longest gap in milliseconds, and the number of acknowledged rows.
     private func kill(_ cluster: Cluster, acknowledged: Int) async throws -> (gap: Double, acknowledged: Int) {
         let leader = try await cluster.leader()
-        let writer = GapWriter(ports: cluster.nodes.map(\.port), acknowledged: acknowledged, group: self.setup.group)
+        let writer = GapWriter(ports: cluster.nodes.map(\.port), acknowledged: acknowledged, group: self.group)
         async let writing: Void = writer.run()
         do {
             try await self.waitForRows(writer, acknowledged + 20)
@@ -69,7 +73,7 @@ struct Failover {
         }
         writer.stop()
         await writing
-        try leader.start()
+        try await leader.start()
         try await cluster.waitForVoters()
         try await self.check(cluster, rows: writer.acknowledged)
         // Give the killed node time to catch up.

@@ -18,8 +18,8 @@ enum Implementation: String, CaseIterable, ExpressibleByArgument, Sendable {
 
     var executable: URL {
         switch self {
-        case .ours, .encrypted, .backedUp: ServerProcess.binaries.appending(path: "dqlite")
-        case .c: ServerProcess.binaries.appending(path: "c-dqlite-node")
+        case .ours, .encrypted, .backedUp: ChildProcess.binaries.appending(path: "dqlite")
+        case .c: ChildProcess.binaries.appending(path: "c-dqlite-node")
         case .release: URL(filePath: ProcessInfo.processInfo.environment["RELEASED_DQLITE"] ?? "dqlite")
         }
     }

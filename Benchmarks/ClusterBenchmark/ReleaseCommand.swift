@@ -108,7 +108,7 @@ struct ReleaseCommand: AsyncParsableCommand {
         }
         func seconds(_ cluster: Cluster, _ query: DqliteQuery, startsNode: Bool = false) async throws -> Double {
             try await ContinuousClock().measure {
-                if startsNode { try cluster.nodes[0].start() }
+                if startsNode { try await cluster.nodes[0].start() }
                 try await cluster.withConnection { _ = try await $0.value(query, as: Int.self) }
             }.inSeconds
         }

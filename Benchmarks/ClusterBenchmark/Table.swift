@@ -9,7 +9,6 @@ struct Table {
     }
 
     let columns: [Column]
-    private(set) var rows: [[String]] = []
     private(set) var notes: [String] = []
 
     init(_ columns: [Column]) {
@@ -19,7 +18,6 @@ struct Table {
     func showTitles() { self.show(self.columns.map(\.title)) }
 
     mutating func add(_ row: [String]) {
-        self.rows.append(row)
         self.show(row)
     }
 
@@ -34,11 +32,11 @@ struct Table {
         }
         printLine(cells.joined(separator: "  "))
     }
+}
 
-    var markdown: String {
-        func line(_ cells: [String]) -> String { "| " + cells.joined(separator: " | ") + " |\n" }
-        return line(self.columns.map(\.title)) + line(self.columns.map { $0.isLeft ? "---" : "---:" })
-            + self.rows.map(line).joined() + (self.notes.isEmpty ? "" : "\n")
-            + self.notes.map { "- \($0)\n" }.joined()
-    }
+/// Formats a number with up to three digits, or as an integer if it has more digits before the decimal point. Returns
+/// `-` if there is no number.
+func text(_ value: Double?) -> String {
+    guard let value, value.isFinite else { return "-" }
+    return format(value, value >= 99.95 || value == 0 ? 0 : value >= 9.995 ? 1 : 2)
 }

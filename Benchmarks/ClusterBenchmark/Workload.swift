@@ -27,22 +27,6 @@ enum Workload: String, CaseIterable, ExpressibleByArgument, Sendable {
         }
     }
 
-    func clients(isQuick: Bool) -> [Int] {
-        switch self {
-        case .scan: [1]
-        case .blobInserts, .blobReads: [1, 4]
-        default: isQuick ? [1, 16] : [1, 4, 16, 64]
-        }
-    }
-
-    /// Whether the workload writes. If so, each round starts with an empty `entry` table.
-    var writes: Bool {
-        switch self {
-        case .selects, .scan, .blobReads: false
-        default: true
-        }
-    }
-
     // MARK: SQL
 
     /// The tables that clients write to. A row of `entry` has about 90 bytes. SQLite assigns all keys.
@@ -54,10 +38,6 @@ enum Workload: String, CaseIterable, ExpressibleByArgument, Sendable {
         """,
         "CREATE TABLE IF NOT EXISTS new_blob (id INTEGER PRIMARY KEY, data BLOB NOT NULL)",
     ]
-    /// Deletes up to 100,000 rows. Repeat this until the table is empty. Debian's SQLite overwrites deleted content, so
-    /// deleting all rows at once could exceed the maximum size of a transaction. Blobs are never deleted, for the same
-    /// reason.
-    static let deleteSome = "DELETE FROM entry WHERE id IN (SELECT id FROM entry LIMIT 100000)"
     static let note = String(repeating: "a note of seventy-two bytes. ", count: 3).prefix(72).description
 
     /// The statement that a client prepares for writing, or `nil` if it only reads.

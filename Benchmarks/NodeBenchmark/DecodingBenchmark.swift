@@ -8,8 +8,8 @@ import NodeProcess
 /// records.
 enum DecodingBenchmark {
     static func run(in directory: URL, rounds: Int, rows: Int) async throws {
-        let node = try ServerProcess.node(on: directory.appending(path: "data"))
-        defer { node.stop() }
+        let node = try await ChildProcess.node(on: directory.appending(path: "data"))
+        defer { node.kill() }
         try await SelectBenchmark.fill(port: node.port, rows: rows)
         for encoding in [DqliteConnectionConfiguration.Encoding.protobuf, .dqlite] {
             try await DqliteConnection.withConnection(

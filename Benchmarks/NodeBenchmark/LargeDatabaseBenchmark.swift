@@ -35,7 +35,7 @@ struct LargeDatabaseBenchmark {
         try await self.updateOneRow()
         rows += try await self.fillAndKill(rows: rows)
         let (node, duration) = try await self.restart()
-        defer { node.stop() }
+        defer { node.kill() }
         show("restart after SIGKILL", "\(milliseconds(duration)) until the first row was read (target: < 1000 ms)")
         let count = try await self.connected(to: node) {
             try await $0.query("SELECT count(*) FROM item").decode(Int.self).collect()
@@ -54,8 +54,8 @@ struct LargeDatabaseBenchmark {
     // MARK: Steps
 
     private func fillAndRead(rows: Int) async throws {
-        let node = try ServerProcess.node(on: self.data)
-        defer { node.stop() }
+        let node = try await ChildProcess.node(on: self.data)
+        defer { node.kill() }
         let watch = MemoryWatch(node.id)
         defer { watch.stop() }
         try await self.connected(to: node) { connection in
@@ -95,7 +95,7 @@ struct LargeDatabaseBenchmark {
             self.show("peak resident memory", "\(megabytes(memory.highWaterMark)) (target: < 200 MB)")
         }
         let stopping = self.clock.now
-        node.stop()
+        try await node.stop()
         self.show("stop after SIGTERM", milliseconds(self.clock.now - stopping))
     }
 
@@ -104,7 +104,7 @@ struct LargeDatabaseBenchmark {
     private func updateOneRow() async throws {
         let endedBefore = ProcessFigures.bytesWrittenByEndedChildren()
         let (node, duration) = try await self.restart()
-        defer { node.stop() }
+        defer { node.kill() }
         self.show(
             "restart after SIGTERM", "\(milliseconds(duration)) until the first row was read (target: < 1000 ms)")
         var written: [Int] = []
@@ -117,7 +117,7 @@ struct LargeDatabaseBenchmark {
             }
         }
         written += [ProcessFigures.bytesWritten(by: node.id)].compactMap(\.self)
-        node.stop()
+        try await node.stop()
         guard let endedBefore, written.count == 3, let ended = ProcessFigures.bytesWrittenByEndedChildren() else {
             return
         }
@@ -129,8 +129,8 @@ struct LargeDatabaseBenchmark {
 
     /// Writes many rows and kills the node immediately after the last acknowledgment. Returns the number of rows.
     private func fillAndKill(rows: Int) async throws -> Int {
-        let node = try ServerProcess.node(on: self.data)
-        defer { node.stop() }
+        let node = try await ChildProcess.node(on: self.data)
+        defer { node.kill() }
         let more = max(Self.rowsPerTransaction, rows / 10)
         try await self.connected(to: node) { connection in
             try await self.fill(connection, from: rows, to: rows + more)
@@ -140,21 +140,21 @@ struct LargeDatabaseBenchmark {
         return more
     }
 
-    private func restart() async throws -> (ServerProcess, Duration) {
+    private func restart() async throws -> (ChildProcess, Duration) {
         let start = self.clock.now
-        let node = try ServerProcess.node(on: self.data)
+        let node = try await ChildProcess.node(on: self.data)
         do {
             let rows = try await self.firstRow(of: node)
             try self.check(rows == [Self.rowSize], "the first row is missing")
         } catch {
-            node.stop()
+            node.kill()
             throw error
         }
         return (node, self.clock.now - start)
     }
 
     /// Reads the first row. Retries for up to 60 seconds, because the cluster may not have a leader yet.
-    private func firstRow(of node: ServerProcess) async throws -> [Int] {
+    private func firstRow(of node: ChildProcess) async throws -> [Int] {
         let end = self.clock.now + .seconds(60)
         while true {
             do {
@@ -183,7 +183,7 @@ struct LargeDatabaseBenchmark {
 
     @discardableResult
     private func connected<Value>(
-        to node: ServerProcess, _ body: (DqliteConnection) async throws -> Value
+        to node: ChildProcess, _ body: (DqliteConnection) async throws -> Value
     ) async throws -> Value {
         var configuration = DqliteConnectionConfiguration()
         configuration.callTimeout = .seconds(60)

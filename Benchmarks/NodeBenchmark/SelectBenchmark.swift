@@ -11,10 +11,10 @@ import NodeProcess
 /// Measures selects of single rows, and compares them with a NIO echo server in the same run.
 enum SelectBenchmark {
     static func run(in directory: URL, rounds: Int, time: Duration, rows: Int) async throws {
-        let echo = try ServerProcess(ServerProcess.binaries.appending(path: "node-benchmark"), ["echo-server"])
-        defer { echo.stop() }
-        let node = try ServerProcess.node(on: directory.appending(path: "data"))
-        defer { node.stop() }
+        let echo = try await ChildProcess([ChildProcess.program("node-benchmark"), "echo-server"]).ready()
+        defer { echo.kill() }
+        let node = try await ChildProcess.node(on: directory.appending(path: "data"))
+        defer { node.kill() }
         try await self.fill(port: node.port, rows: rows)
 
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)

@@ -43,14 +43,13 @@ enum WriteBenchmark {
     static func run(
         in directory: URL, rounds: Int, time: Duration, numbersOfClients: [Int] = [1, 4, 16, 64]
     ) async throws {
-        let node = try ServerProcess.node(on: directory.appending(path: "data"))
-        defer { node.stop() }
+        let node = try await ChildProcess.node(on: directory.appending(path: "data"))
+        defer { node.kill() }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let load = ClientLoad(port: node.port, process: node.id, group: group)
         try await load.prepare()
-        let stubNode = try ServerProcess(
-            ServerProcess.binaries.appending(path: "node-benchmark"), ["stub-node"])
-        defer { stubNode.stop() }
+        let stubNode = try await ChildProcess([ChildProcess.program("node-benchmark"), "stub-node"]).ready()
+        defer { stubNode.kill() }
         let stubLoad = ClientLoad(port: stubNode.port, process: stubNode.id, group: group)
         let probe = try DiskProbe(in: directory)
         var syncs: [Double] = []

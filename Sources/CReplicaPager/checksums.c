@@ -1,5 +1,6 @@
 // Keeps a checksum for each page, and verifies every page that is read from the database file (rule 44).
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -161,6 +162,7 @@ int rp_checksums_open(rp_database *database, const rp_options *options) {
     checksums->intent = options->intent;
     checksums->expected = options->digest;
     checksums->skips_verification = options->skips_verification;
+    checksums->ignores_failed_read = options->ignores_failed_read;
     if (options->checksums_path != NULL) {
         checksums->path = strdup(options->checksums_path);
         if (checksums->path == NULL) return SQLITE_NOMEM;
@@ -223,6 +225,10 @@ static int read_page(rp_database *database, uint32_t pgno, uint8_t *page, bool m
     for (int attempt = 0; attempt < 3; attempt++) {
         rc = rp_file_read(&database->file, page, RP_PAGE_SIZE, (int64_t)(pgno - 1) * RP_PAGE_SIZE, may_block);
         if (rc == RP_WOULD_BLOCK || checksums->skips_verification) return rc;
+        if (rc != SQLITE_OK && checksums->ignores_failed_read && errno == EIO) {
+            memset(page, 0, RP_PAGE_SIZE);
+            return SQLITE_OK;
+        }
         pthread_mutex_lock(&checksums->mutex);
         bool is_stored = pgno <= checksums->stored_pages;
         uint32_t expected = is_stored && pgno <= checksums->capacity ? checksums->stored[pgno - 1] : 0;

@@ -429,7 +429,7 @@ typedef struct rp_checksums {
     char *path;
     uint32_t saved_pages; // the number of checksums in that file, or 0 if the next backfill must write them all
     uint64_t intent, expected; // see rp_options
-    bool skips_verification;
+    bool skips_verification, ignores_failed_read;
     atomic_ullong damage; // kind << 32 | page
 } rp_checksums;
 

@@ -199,6 +199,7 @@ public struct EngineConfiguration: Sendable {
     func plantDefects(in options: inout rp_options) {
         #if PlantedDefects
             options.skips_verification = self.defects.contains(.skipsVerification)
+            options.ignores_failed_read = self.defects.contains(.ignoresFailedRead)
             options.keeps_pages_beyond_size = self.defects.contains(.keepsPagesBeyondSize)
         #endif
     }

@@ -41,6 +41,8 @@
         package static let provesOnlySomeErrors = EngineDefects(rawValue: 32768)
         /// Lets a follower acknowledge an entry without the space for its pages.
         package static let reservesOnlyWhenApplied = EngineDefects(rawValue: 65536)
+        /// Passes zeros to SQLite if a page cannot be read.
+        package static let ignoresFailedRead = EngineDefects(rawValue: 131072)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

@@ -156,6 +156,9 @@ public final class LogDirectory: LogFileSystem {
     }
 
     public func sync() throws(LogFileError) {
+        #if PlantedDefects
+            if LogDefect.current == .syncsNoDirectory { return }
+        #endif
         guard fsync(self.directory) == 0 else { throw LogFileError(.sync, file: self.path, code: errno) }
     }
 }
@@ -201,6 +204,9 @@ final class RealLogFile: LogFile {
                 pwritev(self.descriptor, $0.baseAddress!, CInt($0.count), off_t(offset))
             }
             if written < 0, errno == EINTR { continue }
+            #if PlantedDefects
+                if written < 0, errno == EIO, LogDefect.current == .ignoresFailedWrite { return }
+            #endif
             guard written > 0 else {
                 throw LogFileError(.write, file: self.path, code: written < 0 ? errno : ENOSPC)
             }
@@ -218,6 +224,9 @@ final class RealLogFile: LogFile {
     }
 
     func sync() throws(LogFileError) {
+        #if PlantedDefects
+            if LogDefect.current == .repeatsFailedSync, platformSync(self.descriptor) == 0 { return }
+        #endif
         guard platformSync(self.descriptor) == 0 else { throw LogFileError(.sync, file: self.path, code: errno) }
     }
 

@@ -59,11 +59,10 @@ import Testing
     }
 
     @Test func connectFailsIfNothingListens() async throws {
-        let port = try LoopbackPort()
-        defer { withExtendedLifetime(port) {} }
+        let port = LoopbackPort.unassigned()
         let error = await #expect(throws: DqliteError.self) {
             _ = try await DqliteConnection.connect(
-                to: .hostname("127.0.0.1", port: port.number), database: "test", logger: Logger(label: "test"),
+                to: .hostname("127.0.0.1", port: port), database: "test", logger: Logger(label: "test"),
                 file: "F.swift", line: 1)
         }
         #expect(error?.code == .connectFailed && error?.outcome == .notCommitted && error?.file == "F.swift")

@@ -1,4 +1,5 @@
 import Foundation
+import NodeProcess
 import TestSupport
 import Testing
 
@@ -6,10 +7,8 @@ import Testing
 struct AddressTests {
     @Test func errorNamesEachAddressWithItsCause() async throws {
         try await Node.with { node in
-            let port = try LoopbackPort()
-            let (closed, url) = ("127.0.0.1:\(port.number)", "tcp://\(node.address)")
+            let (closed, url) = ("127.0.0.1:\(LoopbackPort.unassigned())", "tcp://\(node.address)")
             let ended = try await node.run([Node.program, "sql", "--members", "\(closed),\(url)", "shop", "SELECT 1"])
-            withExtendedLifetime(port) {}
             #expect(ended.status == 1)
             #expect(ended.errors.contains("\(closed) accepts no connection: Connection refused\n"))
             #expect(ended.errors.contains("\(url) is a URL; write only HOST:PORT\n"))

@@ -1,4 +1,5 @@
 import Foundation
+import NodeProcess
 import Testing
 
 /// Imports CSV files with `dqlite sql`.

@@ -1,8 +1,10 @@
 #if os(Linux)
     import Foundation
+    import NodeProcess
+    import TestTraits
     import Testing
 
-    @Suite(.timeLimit(.minutes(5)))
+    @Suite(.realTime("a terminal"), .timeLimit(.minutes(5)))
     struct EndedShellTests {
         @Test func shellConnectsAgainAfterItsSessionIsEnded() async throws {
             try await Node.with { node in

@@ -1,6 +1,8 @@
+import NodeProcess
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.realTime("named pipes between programs"), .timeLimit(.minutes(2)))
 struct FrozenShellTests {
     /// Without heartbeats, the node would keep the lock for 60 seconds.
     @Test func suspendedShellLosesTheWriteLock() async throws {

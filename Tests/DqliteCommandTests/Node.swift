@@ -6,11 +6,7 @@ import Testing
 
 /// A node in its own process, against which tests run `dqlite sql`.
 struct Node {
-    struct Ended: Equatable {
-        var status: CInt = 0
-        var output = ""
-        var errors = ""
-    }
+    typealias Ended = ChildProcess.Ended
 
     static let program = BuiltProgram.url("dqlite").path(percentEncoded: false)
 
@@ -21,10 +17,9 @@ struct Node {
         let folder = FileManager.default.temporaryDirectory.appending(path: "dqlite-sql-\(UUID())")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: folder) }
-        let server = try ServerProcess(
-            URL(filePath: self.program), ServerProcess.nodeArguments(on: folder.appending(path: "node")) + options,
-            errors: folder.appending(path: "log"))
+        let server = try ChildProcess([self.program] + ChildProcess.nodeArguments(in: folder.path + "/node") + options)
         defer { server.kill() }
+        try await server.ready()
         try await body(Node(folder: folder.path, address: "127.0.0.1:\(server.port)"))
     }
 
@@ -51,25 +46,9 @@ struct Node {
     }
 
     func run(_ command: [String], input: some Sequence<UInt8> = [UInt8]()) async throws -> Ended {
-        let files = ["input", "output", "errors"].map { self.folder + "/" + $0 }
-        try Data(input).write(to: URL(filePath: files[0]))
-        let process = try spawnProcess(command[0], Array(command.dropFirst())) { actions in
-            for (number, file) in files.enumerated() {
-                let mode = number == 0 ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC
-                posix_spawn_file_actions_addopen(&actions, CInt(number), file, mode, 0o600)
-            }
-        }
-        let status = await onOwnThread {
-            var status: CInt = 0
-            while waitpid(process, &status, 0) < 0, errno == EINTR {}
-            return Self.exitStatus(status)
-        }
-        let texts = try files[1...].map { String(decoding: try Data(contentsOf: URL(filePath: $0)), as: UTF8.self) }
-        return Ended(status: status, output: texts[0], errors: texts[1])
+        try Data(input).write(to: URL(filePath: self.folder + "/input"))
+        return try await ChildProcess(command, input: self.folder + "/input").end()
     }
-
-    /// Converts the status of `waitpid` to that of a shell.
-    static func exitStatus(_ status: CInt) -> CInt { status & 0x7f == 0 ? status >> 8 : 128 + status & 0x7f }
 }
 
 /// Runs a script in plain SQLite, and returns the first column of its last row.

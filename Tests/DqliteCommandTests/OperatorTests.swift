@@ -1,5 +1,7 @@
 import Foundation
+import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 /// Runs the commands with which an operator looks at a node and sets it up.
@@ -26,7 +28,7 @@ struct OperatorTests {
     }
 
     #if os(Linux)
-        @Test func statusFitsTheTerminal() async throws {
+        @Test(.realTime("a terminal")) func statusFitsTheTerminal() async throws {
             try await Node.with { node in
                 let name = String(repeating: "漢", count: 60)
                 _ = try await node.sql("CREATE TABLE t (a)", in: name)
@@ -61,9 +63,8 @@ struct OperatorTests {
 
             // The flags override the file, and commands that had worked without it still do.
             let list = variable + #"database list --members "$2""#
-            let port = try LoopbackPort()
-            #expect(try await run("DQLITE_MEMBERS=127.0.0.1:\(port.number)", list) == Node.Ended(output: "shop\n"))
-            withExtendedLifetime(port) {}
+            let port = LoopbackPort.unassigned()
+            #expect(try await run("DQLITE_MEMBERS=127.0.0.1:\(port)", list) == Node.Ended(output: "shop\n"))
             let ignored = try await run("nonsense", list)
             #expect(ignored.output == "shop\n" && ignored.errors.hasPrefix("Warning: ignoring DQLITE_SETTINGS_FILE"))
             #expect(try await run(members, variable + "verify --data-dir /missing").errors.contains("/missing"))
@@ -84,7 +85,7 @@ struct OperatorTests {
                     """
                     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /OU=dqlite-node/CN=n \
                         -keyout n.key -out n.crt -addext basicConstraints=CA:FALSE -addext keyUsage=digitalSignature
-                    timeout 60 "$0" node --address 127.0.0.1:0 --data-dir d \
+                    exec "$0" node --address 127.0.0.1:0 --data-dir d \
                         --tls-certificate n.crt --tls-key n.key --tls-ca n.crt
                     """)
                 #expect(own.status == 1 && own.errors.contains("n.crt is its own authority"))

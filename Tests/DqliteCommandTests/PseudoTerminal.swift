@@ -68,7 +68,7 @@
             var status: CInt = 0
             try await self.wait { _ in waitpid(process, &status, WNOHANG) == process }
             self.process = nil
-            return Node.exitStatus(status)
+            return shellStatus(status)
         }
 
         /// Reads output until it meets the condition.

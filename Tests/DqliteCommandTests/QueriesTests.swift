@@ -1,4 +1,5 @@
 import Foundation
+import NodeProcess
 import Testing
 
 @Suite(.timeLimit(.minutes(5)))

@@ -1,4 +1,5 @@
 import Foundation
+import NodeProcess
 import Testing
 
 /// Runs `dqlite sql` with scripts.

@@ -1,4 +1,6 @@
 import Foundation
+import NodeProcess
+import TestTraits
 import Testing
 
 /// Runs the commands of `dqlite sql` that users know from `sqlite3` and `psql`.
@@ -111,7 +113,7 @@ struct ShellCommandTests {
     }
 
     #if os(Linux)
-        @Test func terminalShowsChangedRowsAndUndoesInterruptedImport() async throws {
+        @Test(.realTime("a terminal")) func terminalShowsChangedRowsAndUndoesInterruptedImport() async throws {
             try await Node.with { node in
                 _ = try await node.sql("CREATE TABLE t (a); INSERT INTO t VALUES (1), (2), (3)")
                 let shell = try PseudoTerminal(node, hasEditor: false)

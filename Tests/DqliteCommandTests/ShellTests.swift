@@ -2,10 +2,11 @@
     import Foundation
     import NodeProcess
     import TestSupport
+    import TestTraits
     import Testing
 
     /// Runs `dqlite sql` in a terminal.
-    @Suite(.serialized, .timeLimit(.minutes(5)))
+    @Suite(.realTime("a terminal"), .serialized, .timeLimit(.minutes(5)))
     struct ShellTests {
         private static let endless =
             "WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x FROM c) SELECT max(x) FROM c;"
@@ -111,16 +112,13 @@
             try await Node.with { home in
                 let node = Node(folder: home.folder, address: "127.0.0.1:\(LoopbackPort.unassigned())")
                 let arguments = ["node", "--id", "1", "--address", node.address, "--data-dir", node.folder + "/other"]
-                func start() throws -> ServerProcess {
-                    try ServerProcess(URL(filePath: Node.program), arguments, errors: URL(filePath: "/dev/null"))
-                }
-                var server = try start()
+                var server = try await ChildProcess([Node.program] + arguments).ready()
                 defer { server.kill() }
                 _ = try await node.sql(Self.rows)
                 let shell = try PseudoTerminal(node, hasEditor: true)
                 try await shell.prompt()
                 server.kill()
-                server = try start()
+                server = try await ChildProcess([Node.program] + arguments).ready()
                 try await self.expectNothingRuns(after: "BEGIN;", in: shell)
             }
         }

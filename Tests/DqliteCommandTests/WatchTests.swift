@@ -62,14 +62,13 @@ struct WatchTests {
         defer { try? FileManager.default.removeItem(at: folder) }
         let addresses = (0..<3).map { _ in "127.0.0.1:\(LoopbackPort.unassigned())" }
         let cluster = Node(folder: folder.path, address: addresses.joined(separator: ","))
-        var servers: [String: Child] = [:]
+        var servers: [String: ChildProcess] = [:]
+        defer { for server in servers.values { server.kill() } }
         for (index, address) in addresses.enumerated() {
             let data = "\(folder.path)/\(index)"
-            servers[address] = try Child(
-                [Node.program, "node", "--members", cluster.address, "--address", address, "--data-dir", data],
-                errors: data + ".log")
+            servers[address] = try ChildProcess(
+                [Node.program, "node", "--members", cluster.address, "--address", address, "--data-dir", data])
         }
-        defer { servers = [:] }
         let status = [Node.program, "status", "--members", cluster.address]
         var report = ""
         while report.components(separatedBy: " voter ").count != 3 || !report.contains(" leader ") {
@@ -82,59 +81,30 @@ struct WatchTests {
         let watch = try Watch(cluster, Self.query)
         try await watch.expect("a\n\n")
         let leader = try #require(try await cluster.run(status).output.firstMatch(of: /(127\S+) +leader/))
-        try #require(servers.removeValue(forKey: String(leader.1)) != nil)
+        try #require(servers[String(leader.1)]).kill()
         #expect(try await cluster.sql("INSERT INTO t VALUES (1)") == Node.Ended())
         try await watch.expect("a\n1\n\n")
 
-        servers = [:]
+        for server in servers.values { server.kill() }
         let ended = try await watch.end()
         #expect(ended.status == 1 && ended.errors.contains("\(addresses[0]) accepts no connection"), "\(ended)")
     }
 }
 
-/// A process that is killed when this object is released.
-private final class Child {
-    private(set) var id: pid_t?
-
-    /// - Parameter output: The descriptor for standard output, or `nil` to write it to the file `errors`.
-    init(_ command: [String], output: CInt? = nil, errors: String) throws {
-        self.id = try spawnProcess(command[0], Array(command.dropFirst())) { actions in
-            posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
-            posix_spawn_file_actions_addopen(&actions, 2, errors, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
-            posix_spawn_file_actions_adddup2(&actions, output ?? 2, 1)
-        }
-    }
-
-    deinit {
-        if let id = self.id, kill(id, SIGKILL) == 0 { waitpid(id, nil, 0) }
-    }
-
-    /// Waits until the process has ended, and returns its exit status.
-    func wait() async throws -> CInt {
-        let id = try #require(self.id)
-        var status: CInt = 0
-        while waitpid(id, &status, WNOHANG) != id { try await Task.sleep(for: .milliseconds(5)) }
-        self.id = nil
-        return Node.exitStatus(status)
-    }
-}
-
 /// A running `dqlite sql --watch`.
-private struct Watch {
-    private let child: Child
+private final class Watch {
+    private let child: ChildProcess
     private let pipe: FileHandle
-    private let errors: String
 
     init(_ node: Node, _ arguments: String...) throws {
         // Unlike `pipe`, `open` can set O_CLOEXEC atomically, so that the processes of other tests inherit no end.
         let path = node.folder + "/\(UUID())"
         try #require(mkfifo(path, 0o600) == 0)
         self.pipe = FileHandle(fileDescriptor: open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC), closeOnDealloc: true)
-        let output = open(path, O_WRONLY | O_CLOEXEC)
-        defer { close(output) }
-        self.errors = path + ".errors"
-        self.child = try Child(node.command() + ["--watch"] + arguments, output: output, errors: self.errors)
+        self.child = try ChildProcess(node.command() + ["--watch"] + arguments, output: path)
     }
+
+    deinit { self.child.kill() }
 
     /// Reads output until it has the expected length, differs, or ends.
     func expect(_ expected: String, sourceLocation: SourceLocation = #_sourceLocation) async throws {
@@ -145,11 +115,11 @@ private struct Watch {
             if count == 0 { break }
             if count == 1 { bytes.append(byte) } else { try await Task.sleep(for: .milliseconds(5)) }
         }
-        let errors = try String(contentsOfFile: self.errors, encoding: .utf8)
+        let errors = self.child.errors
         try #require(String(decoding: bytes, as: UTF8.self) == expected, "\(errors)", sourceLocation: sourceLocation)
     }
 
-    func interrupt() { if let id = self.child.id { kill(id, SIGINT) } }
+    func interrupt() { self.child.signal(SIGINT) }
 
     func closePipe() throws { try self.pipe.close() }
 
@@ -157,7 +127,7 @@ private struct Watch {
     func end() async throws -> Node.Ended {
         // A released pipe would end the command.
         defer { withExtendedLifetime(self.pipe) {} }
-        let status = try await self.child.wait()
-        return Node.Ended(status: status, errors: try String(contentsOfFile: self.errors, encoding: .utf8))
+        while self.child.isRunning { try await Task.sleep(for: .milliseconds(5)) }
+        return Node.Ended(status: shellStatus(self.child.status!), errors: self.child.errors)
     }
 }

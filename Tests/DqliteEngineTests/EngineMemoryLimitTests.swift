@@ -1,6 +1,7 @@
 import DqliteProtocol
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
@@ -20,7 +21,7 @@ struct EngineMemoryLimitTests {
     // The tests that call `limitMemory(to:)` run in their own processes, because SQLite's allocator can be replaced
     // only before SQLite is used.
 
-    @Test("a statement that needs too much memory fails, and others continue")
+    @Test("a statement that needs too much memory fails, and others continue", .realTime("an exit test"))
     func maximumStatementMemory() async {
         await #expect(processExitsWith: .success) {
             #expect(Engine.limitMemory(to: 1 << 30))
@@ -51,7 +52,7 @@ struct EngineMemoryLimitTests {
         return sql + " SELECT x FROM a\(levels)"
     }
 
-    @Test("above the limit for all statements, only large ones fail")
+    @Test("above the limit for all statements, only large ones fail", .realTime("an exit test"))
     func maximumMemory() async {
         await #expect(processExitsWith: .success) {
             #expect(Engine.limitMemory(to: 8 << 20))
@@ -65,7 +66,7 @@ struct EngineMemoryLimitTests {
         }
     }
 
-    @Test("SQLite can be interrupted while it compiles a statement")
+    @Test("SQLite can be interrupted while it compiles a statement", .realTime("an exit test"))
     func interruptedCompilation() async {
         await #expect(processExitsWith: .success) {
             #expect(Engine.limitMemory(to: 1 << 30))
@@ -85,7 +86,7 @@ struct EngineMemoryLimitTests {
         }
     }
 
-    @Test("the larger the values of a statement are, the shorter its patterns must be")
+    @Test("the larger the values of a statement are, the shorter its patterns must be", .realTime("an exit test"))
     func patternsForLargeValues() async {
         await #expect(processExitsWith: .success) {
             #expect(Engine.limitMemory(to: 1 << 30))

@@ -1,9 +1,10 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Stopping, pausing, and closing")
+@Suite("Stopping, pausing, and closing", .realTime("threads that race"))
 struct EngineStopTests {
     @Test("an interrupt ends the running statement but not the next one", arguments: [endless, endlessRows])
     func interruptStatement(sql: String) throws {

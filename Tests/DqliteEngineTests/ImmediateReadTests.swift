@@ -1,9 +1,10 @@
 import DqliteEngine
 import DqliteProtocol
+import TestTraits
 import Testing
 
 /// Callers in the same process run short reads on their own thread.
-@Suite struct ImmediateReadTests {
+@Suite(.realTime("threads that race")) struct ImmediateReadTests {
     @Test func compiledReadRunsOnCallingThread() throws {
         let sql = "SELECT a, b, 2.5, NULL FROM t WHERE a >= ? AND ? = 'é' ORDER BY a"
         let database = try TestDatabase(compiling: sql, [.integer(1), .text("é")])

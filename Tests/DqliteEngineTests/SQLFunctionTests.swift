@@ -1,6 +1,7 @@
 import CSQLFunctions
 import CSQLite
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
@@ -164,7 +165,7 @@ struct SQLFunctionTests {
     }
 
     @Test(
-        "functions on large values take little time",
+        "functions on large values take little time", .realTime("computing that takes time"),
         arguments: [
             "instr(zeroblob(8000000), zeroblob(4000000) || x'01')",
             "length(replace(hex(zeroblob(4000000)), hex(zeroblob(2000000)) || '1', ''))",
@@ -174,7 +175,7 @@ struct SQLFunctionTests {
         #expect(try engine.session().query("SELECT \(expression) < 9000000").rows == [[.integer(1)]])
     }
 
-    @Test("an interrupt ends trim with a large set of characters")
+    @Test("an interrupt ends trim with a large set of characters", .realTime("computing that takes time"))
     func interruptedTrim() throws {
         let engine = try TestEngine()
         let session = try engine.session()

@@ -1,11 +1,12 @@
 import DqliteRaft
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteLog
 
-@Suite struct KilledProcessTests {
+@Suite(.realTime("a real disk")) struct KilledProcessTests {
     /// A process is killed repeatedly while it appends entries.
     @Test func killedProcessLosesNoReportedEntry() throws {
         let program = BuiltProgram.url("log-benchmark")

@@ -1,4 +1,5 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import struct DqliteRaft.Raft
@@ -6,7 +7,7 @@ import Testing
 /// The assertions that Raft checks in debug builds.
 @Suite struct InvariantTests {
     #if DEBUG
-        @Test func brokenInvariantEndsTheProcess() async {
+        @Test(.realTime("an exit test")) func brokenInvariantEndsTheProcess() async {
             let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
                 let cluster = TestCluster(voters: 3)
                 cluster[1].raft.commitIndex = cluster[1].raft.lastIndex.next

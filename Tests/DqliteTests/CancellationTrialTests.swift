@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import Dqlite
@@ -12,7 +13,7 @@ import Testing
 @testable import DqliteNode
 
 /// Cancels calls at random times while other calls run.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.realTime("thousands of sockets"), .timeLimit(.minutes(2)))
 struct CancellationTrialTests {
     /// How the client reaches the node.
     enum Transport: CaseIterable {

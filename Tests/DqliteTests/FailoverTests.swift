@@ -1,5 +1,6 @@
 import Dqlite
 import DqliteTesting
+import TestTraits
 import Testing
 
 /// Tests what a program can do with `DqliteTestCluster`.
@@ -9,7 +10,7 @@ struct FailoverTests {
         DqliteMigration("0001_create_book", sql: "CREATE TABLE book (title TEXT NOT NULL)")
     ])
 
-    @Test func rowSurvivesFailover() async throws {
+    @Test(.realSockets) func rowSurvivesFailover() async throws {
         try await DqliteTestCluster.with(migrations: Self.migrations) { cluster, database in
             try await database.execute("INSERT INTO book (title) VALUES ('Earthsea')")
             try await cluster.kill(cluster.leader())

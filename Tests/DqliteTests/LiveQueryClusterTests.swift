@@ -2,6 +2,7 @@ import Dqlite
 import DqliteTesting
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// Tests live queries (rule 53), and closures that run on the leader.
@@ -44,7 +45,7 @@ struct LiveQueryClusterTests {
     }
 
     /// After each write, each query must reach the result that a new query returns.
-    @Test func noChangeIsMissed() async throws {
+    @Test(.realSockets) func noChangeIsMissed() async throws {
         let queries: [DqliteQuery] = [
             "SELECT group_concat(length(text)) FROM (SELECT text FROM item WHERE id % 50 = 7)",
             "SELECT substr(text, -3) FROM item WHERE id = 100", "SELECT count(*) FROM item WHERE kind = 3",

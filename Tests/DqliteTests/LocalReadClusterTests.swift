@@ -1,6 +1,7 @@
 import Dqlite
 import DqliteTesting
 import Foundation
+import TestTraits
 import Testing
 
 /// Tests the guarantees of local reads (rule 52).
@@ -9,7 +10,7 @@ struct LocalReadClusterTests {
     /// With this lag, only the other guarantees make a read wait.
     private static let patient = DqliteCallOptions.ReadConsistency.local(maximumLag: .seconds(3600))
 
-    @Test func everyCopySeesItsOwnWrites() async throws {
+    @Test(.realSockets) func everyCopySeesItsOwnWrites() async throws {
         try await Copies.with(reading: Self.patient) { copies in
             var expected = 0
             for round in 0..<240 {

@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestTraits
 import Testing
 
 /// Tests writes and transactions on connections that break or freeze at a chosen request.
@@ -173,7 +174,7 @@ struct LostResponseTests {
         }
     }
 
-    @Test func busyNodeDoesNotBlameItsClient() async throws {
+    @Test(.realTime("computing that takes time")) func busyNodeDoesNotBlameItsClient() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         defer { group.shutdownGracefully { _ in } }
         let loop = group.next()

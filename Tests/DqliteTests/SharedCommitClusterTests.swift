@@ -1,5 +1,6 @@
 import Dqlite
 import DqliteTesting
+import TestTraits
 import Testing
 
 /// Transactions that share commits (rule 6), and elections after a leader has died (rule 64).
@@ -66,7 +67,7 @@ struct SharedCommitClusterTests {
         return count
     }
 
-    @Test func concurrentClosuresCountEveryIncrement() async throws {
+    @Test(.realSockets) func concurrentClosuresCountEveryIncrement() async throws {
         try await DqliteTestCluster.withDatabases(migrations: Self.migrations) { cluster in
             let numbers = try await withThrowingTaskGroup(of: Int.self) { group in
                 for task in 0..<48 {

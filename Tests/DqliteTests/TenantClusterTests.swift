@@ -2,6 +2,7 @@ import CoreMetrics
 import Dqlite
 import DqliteTesting
 import MetricsTestKit
+import TestTraits
 import Testing
 
 /// Tests databases that a server opens for each request.
@@ -28,7 +29,7 @@ struct TenantClusterTests {
         }
     }
 
-    @Test func requestsShareMigrationAndItsError() async throws {
+    @Test(.realSockets) func requestsShareMigrationAndItsError() async throws {
         let metrics = TestMetrics()
         let count = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1000000) SELECT count(*) FROM n"
         let slow = DqliteMigration("1", sql: "CREATE TABLE t AS \(count)")

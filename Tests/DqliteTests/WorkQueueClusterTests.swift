@@ -1,11 +1,12 @@
 import Dqlite
 import DqliteTesting
+import TestTraits
 import Testing
 
 /// Tests live queries whose loops change the rows that they observe, and those that share code with transactions.
 @Suite(.timeLimit(.minutes(1)))
 struct WorkQueueClusterTests {
-    @Test func rowThatReturnsIsHandledAgain() async throws {
+    @Test(.realSockets) func rowThatReturnsIsHandledAgain() async throws {
         try await DqliteTestCluster.withDatabases(migrations: Outbox.migrations) {
             $0.makePatient()
         } _: { cluster in

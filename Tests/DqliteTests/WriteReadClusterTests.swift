@@ -2,6 +2,7 @@ import Dqlite
 import DqliteTesting
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// Tests `write` and `read`, and running a database for the duration of a closure.
@@ -51,7 +52,7 @@ struct WriteReadClusterTests {
         }
     }
 
-    @Test(arguments: [nil, Self.patient])
+    @Test(.realSockets, arguments: [nil, Self.patient])
     func readSeesOneMomentAndCannotWrite(consistency: DqliteCallOptions.ReadConsistency?) async throws {
         try await Copies.with(reading: consistency) { copies in
             for index in 0..<3 {

@@ -1,11 +1,12 @@
 import DqliteProtocol
 import DqliteWire
 import Foundation
+import TestTraits
 import Testing
 
 @testable import ProtocolGenerator
 
-@Suite struct DocumentTests {
+@Suite(.realTime("protoc")) struct DocumentTests {
     /// Returns the bytes of each message in an example from the protocol's documentation. Omits the preface, which
     /// selects the encoding.
     private func frames(_ name: String) throws -> [[UInt8]] {

@@ -1,8 +1,9 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite struct FreshnessTests {
+@Suite(.realTime("protoc")) struct FreshnessTests {
     /// The paths of all generated files and directories, relative to the repository's root.
     static let generated = [
         "Sources/CDqliteProtocol", "Sources/DqliteProtocol/Generated", "docs/protocol.md", "schema/Generated",

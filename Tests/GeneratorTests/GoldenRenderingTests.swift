@@ -1,10 +1,11 @@
 import Foundation
+import TestTraits
 import Testing
 
 @testable import ProtocolGenerator
 
 /// Compares the generator's output with the golden files, which `make generate` updates.
-@Suite struct GoldenRenderingTests {
+@Suite(.realTime("protoc")) struct GoldenRenderingTests {
     static let folder = Checkout.root.appending(path: "Tests/GoldenMessages")
     static let output = folder.appending(path: "Generated")
 

@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 
 @testable import ProtocolGenerator
 
-@Suite struct LockTests {
+@Suite(.realTime("protoc")) struct LockTests {
     @Test func recordedSchemaRoundTrips() throws {
         let schema = try SchemaCopy(of: .fixture).schema()
         let text = Lock.text(of: schema)

@@ -1,9 +1,10 @@
 import Foundation
+import TestTraits
 import Testing
 
 @testable import ProtocolGenerator
 
-@Suite struct PlainSchemaTests {
+@Suite(.realTime("protoc")) struct PlainSchemaTests {
     /// Writes the plain schema into a directory next to the copied schema. Returns the copied schema and that
     /// directory.
     private func plain(_ copy: SchemaCopy) throws -> (schema: Schema, folder: URL) {

@@ -1,10 +1,11 @@
 import Foundation
+import TestTraits
 import Testing
 
 @testable import ProtocolGenerator
 
 /// The lock decides what the Swift API contains.
-@Suite struct ReleaseTests {
+@Suite(.realTime("protoc")) struct ReleaseTests {
     private static let released = """
         // M.
         message M {

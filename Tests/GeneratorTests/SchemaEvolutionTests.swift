@@ -1,12 +1,13 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import ProtocolGenerator
 
 /// Changes the protocol in a copy of the schema, as docs/changing-the-protocol.md describes: edit, check, generate,
 /// and use.
-@Suite struct SchemaEvolutionTests {
+@Suite(.realTime("the compiler")) struct SchemaEvolutionTests {
     /// Runs `scripts/check-schema` on a copy.
     private func check(_ copy: SchemaCopy, _ options: String...) throws -> (status: Int32, output: String) {
         try Checkout.run(

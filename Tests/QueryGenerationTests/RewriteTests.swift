@@ -1,4 +1,5 @@
 import Foundation
+import TestTraits
 import Testing
 
 @testable import QueryGeneration
@@ -64,7 +65,7 @@ import Testing
         #expect(check.agrees(with: [.text(text, parameters: values)], suffix: "") == agrees)
     }
 
-    @Test func crashIsAnErrorAtTheStatement() async {
+    @Test(.realTime("an exit test")) func crashIsAnErrorAtTheStatement() async {
         let result = await #expect(processExitsWith: .exitCode(1), observing: [\.standardErrorContent]) {
             ErrorOutput.reportCrashes()
             _ = SampleSchema.generate("SELECT id FROM book")

@@ -8,8 +8,8 @@ import Synchronization
     import Darwin
 #endif
 
-/// A port on the loopback interface that stays reserved for the lifetime of this object. No process can listen on it,
-/// so connections to it are refused.
+/// A port on the loopback interface that stays reserved for the lifetime of this object. Linux refuses connections to
+/// it, but macOS lets them wait. For a port that refuses them everywhere, use ``unassigned()``.
 package final class LoopbackPort: Sendable {
     package let number: Int
     package let descriptor: CInt

@@ -14,6 +14,8 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
 
     package mutating func below(_ count: Int) -> Int { Int.random(in: 0..<count, using: &self) }
 
+    package mutating func pick<Element>(_ elements: [Element]) -> Element { elements[self.below(elements.count)] }
+
     /// Returns `true` with a probability of `percent` percent.
     package mutating func chance(_ percent: Int) -> Bool { self.below(100) < percent }
 

@@ -126,6 +126,8 @@ typedef struct rp_options {
     bool skips_verification;
     /// Another one: entries add frames for pages beyond the end of the database.
     bool keeps_pages_beyond_size;
+    /// Another one: a page that cannot be read consists of zeros.
+    bool ignores_failed_read;
 } rp_options;
 
 // MARK: Database

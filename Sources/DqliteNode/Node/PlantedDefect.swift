@@ -1,5 +1,6 @@
 #if PlantedDefects
     import DqliteEngine
+    import DqliteLog
     import DqliteRaft
 
     #if canImport(Glibc)
@@ -16,12 +17,14 @@
         case acknowledgesBeforeDurable, removesAnyVote, leadsWithoutApplying, suspicionEndsPromise
         case confirmsEarlyResponses, keepsProofAfterRestart, trustsSnapshotBeforeItOpens, takesAnyCommitAsProof
         case hidesLostSession, deniesStatementThatRan, provesOnlySomeErrors, reservesOnlyWhenApplied
+        case ignoresFailedRead
         /// A node in repair forgets to which cluster its old files belong (rule 45).
         case formsDuringRepair
         /// These break rule 66.
         case selectsByClock, expiresByClock, deletesLastState, deletesOnlyAfterWrites, storesOnlyAsLeader
 
-        static let current = getenv("DQLITE_PLANTED_DEFECT").map { name in
+        static let current = getenv("DQLITE_PLANTED_DEFECT").flatMap { name -> Self? in
+            if LogDefect.current != nil { return nil }
             guard let defect = Self(rawValue: String(cString: name)) else { fatalError("the defect does not exist") }
             return defect
         }
@@ -41,6 +44,7 @@
             case .deniesStatementThatRan: .deniesStatementThatRan
             case .provesOnlySomeErrors: .provesOnlySomeErrors
             case .reservesOnlyWhenApplied: .reservesOnlyWhenApplied
+            case .ignoresFailedRead: .ignoresFailedRead
             default: []
             }
         }

@@ -58,16 +58,16 @@ final class BackupSite: DqliteBackupStorage {
                 try await site.comeUp()
                 try await body(site)
             } catch {
-                await site.state.withLock { $0.server }?.kill()
+                site.state.withLock { $0.server }?.kill()
                 throw error
             }
-            await site.state.withLock { $0.server }?.kill()
+            site.state.withLock { $0.server }?.kill()
         }
     }
 
     /// Kills the server, or takes the parent of the directory away.
     func goDown() async throws {
-        await self.state.withLock { $0.server.take() }?.kill()
+        self.state.withLock { $0.server.take() }?.kill()
         try FileManager.default.moveItem(atPath: self.path + "/site", toPath: self.path + "/site.down")
     }
 
@@ -81,7 +81,7 @@ final class BackupSite: DqliteBackupStorage {
             "MINIO_ROOT_PASSWORD=\(Self.keys.secret)", program, "server", "--address", "127.0.0.1:\(self.port)",
             self.path + "/site",
         ]
-        let server = try ChildProcess("/usr/bin/env", command, output: self.path + "/minio.log")
+        let server = try ChildProcess(["/usr/bin/env"] + command, log: self.path + "/minio.log")
         self.state.withLock { $0.server = server }
         var bucket = self.settings
         bucket.location = "s3://bucket"

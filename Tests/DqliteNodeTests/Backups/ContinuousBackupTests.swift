@@ -8,6 +8,7 @@ import Logging
 import NodeProcess
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -72,7 +73,7 @@ struct ContinuousBackupTests {
         }
     }
 
-    @Test func restoresTheTimeBeforeAMistake() async throws {
+    @Test(.realSockets) func restoresTheTimeBeforeAMistake() async throws {
         try await BackupSite.with { site in
             try await site.withCluster(nodes: 1) { cluster, client in
                 let start = DqliteBackupTime(milliseconds: DqliteBackupTime.now.milliseconds - 1)

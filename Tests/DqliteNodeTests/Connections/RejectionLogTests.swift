@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -51,7 +52,7 @@ struct RejectionLogTests {
     }
 
     /// `TCP_NODELAY` has the same number as `SO_DEBUG`, which only a privileged process can set.
-    @Test func connectionsSendWithoutDelayAndNeedNoPrivilege() async throws {
+    @Test(.realTime("the options of real sockets")) func connectionsSendWithoutDelayAndNeedNoPrivilege() async throws {
         let accepted = Mutex<(any Channel)?>(nil)
         try await withNode {
             $0.acceptedChannelInitializer = { channel in accepted.withLock { $0 = channel } }

@@ -5,6 +5,7 @@ import DqliteRaft
 import DqliteTesting
 import Foundation
 import Logging
+import NodeProcess
 import Synchronization
 import TestSupport
 import Testing
@@ -178,8 +179,7 @@ import Testing
             }
             try await SampleDefinitions.withNode(version: nil) { cluster in
                 try await cluster.withClient(logger: Logger(label: "test") { _ in log }) { client in
-                    // The client waits only 2 seconds for a status, which this node can miss beside busy tests.
-                    for _ in 0..<60 where names().isEmpty { try await client.replace("test", with: file) }
+                    try await client.replace("test", with: file)
                 }
             }
             #expect(names() == ["the collation sorted, the function fold"])
@@ -192,13 +192,7 @@ import Testing
             #expect(try PlainDefinitions(path: file).run(SampleDefinitions.schema).failure == "")
             try await SampleDefinitions.withNode(version: nil) { cluster in
                 let members = cluster.addresses[0].description
-                // The command waits only 2 seconds for a status, which this node can miss beside busy tests.
-                var errors = ""
-                for _ in 0..<60 where !errors.contains("warning:") {
-                    errors = try await onOwnThread {
-                        Result { try Tool.result(of: ["import", "--members", members, "--replace", "test", file]) }
-                    }.get().errors
-                }
+                let errors = try await Tool.run(["import", "--members", members, "--replace", "test", file]).errors
                 #expect(errors.contains("the collation sorted, the function fold."), "\(errors)")
                 try await cluster.withClient { try await self.expectRefusal($0) { "depends on \($0), which node 1" } }
                 try await cluster.restart(1, version: 2)

@@ -3,6 +3,7 @@
     import DqliteNode
     import DqliteTesting
     import Foundation
+    import NodeProcess
     import TestSupport
     import Testing
 
@@ -31,15 +32,13 @@
                 }
                 """
             try source.write(toFile: path + ".c", atomically: false, encoding: .utf8)
-            let compiler = try Process.run(
-                URL(filePath: "/usr/bin/env"), arguments: ["clang", "-shared", "-fPIC", "-o", path, path + ".c"])
-            compiler.waitUntilExit()
-            try #require(compiler.terminationStatus == 0)
+            let compiler = try ChildProcess(["/usr/bin/env", "clang", "-shared", "-fPIC", "-o", path, path + ".c"])
+            try #require(compiler.blockUntilEnd().status == 0, "\(compiler.errors)")
             return path
         }
 
-        private func tool(_ arguments: String...) async throws -> (status: Int32, output: String, errors: String) {
-            try await onOwnThread { Result { try Tool.result(of: arguments) } }.get()
+        private func tool(_ arguments: String...) async throws -> ChildProcess.Ended {
+            try await Tool.run(arguments)
         }
 
         @Test func otherFileIsAnotherVersionUnlessTheOperatorSaysOtherwise() async throws {
@@ -57,7 +56,7 @@
                     }
                     let backup = ["backup", "--members", cluster.addresses[0].description, "test", folder + "/copy.db"]
                     for (flags, status) in [([], 0), (["--extension", first], 0), (["--extension", other], 1)] {
-                        let result = try await onOwnThread { Result { try Tool.result(of: backup + flags) } }.get()
+                        let result = try await Tool.run(backup + flags)
                         #expect(result.status == status, "\(result.errors)")
                     }
                     try await cluster.restart(1, version: nil) { $0.extensions = [.init(path: rebuilt)] }

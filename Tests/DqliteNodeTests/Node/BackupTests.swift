@@ -3,7 +3,9 @@ import DqliteProtocol
 import Foundation
 import NIOCore
 import NIOPosix
+import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -33,7 +35,7 @@ struct BackupTests {
 
     private static func backup(
         from address: DqliteAddress, to file: String, _ options: [String] = []
-    ) async throws -> (status: Int32, output: String, errors: String) {
+    ) async throws -> ChildProcess.Ended {
         try await Tool.run(["backup", "--members", "\(address)", "test", file] + options)
     }
 
@@ -101,13 +103,13 @@ struct BackupTests {
                 #expect(ended.status == 1 && ended.errors.contains("has made no progress"))
                 #expect(try FileManager.default.contentsOfDirectory(atPath: path) == [])
                 for signal in [SIGINT, SIGTERM] {
-                    let (process, _, _) = try Tool.start(
+                    let process = try Tool.start(
                         ["backup", "--members", "\(relay)", "test", path + "/b.db", "--stall-timeout", "1h"])
-                    defer { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
+                    defer { process.kill() }
                     try await RecordedCluster.wait { access(path + "/b.db.partial", F_OK) == 0 || !process.isRunning }
-                    kill(process.processIdentifier, signal)
+                    process.signal(signal)
                     try await RecordedCluster.wait { !process.isRunning }
-                    #expect(process.terminationStatus == 128 + signal)
+                    #expect(process.status == (128 + signal) << 8)
                     #expect(try FileManager.default.contentsOfDirectory(atPath: path) == [])
                 }
             }
@@ -157,7 +159,7 @@ struct BackupTests {
     }
 
     #if os(Linux)
-        @Test func errorNamesANodeOfCDqlite() async throws {
+        @Test(.realTime("a node of C dqlite")) func errorNamesANodeOfCDqlite() async throws {
             try await withTemporaryDirectoryAsync { path in
                 try await TestServer.cDqlite.run(in: path) { address in
                     let closed = "127.0.0.1:\(LoopbackPort.unassigned())"
@@ -225,12 +227,5 @@ private func withRelay(
         }
         defer { group.cancelAll() }
         try await body(.hostname("127.0.0.1", port: try #require(listener.channel.localAddress?.port)))
-    }
-}
-
-extension Tool {
-    /// Runs the program until it exits, without blocking a thread that nodes of the tests need.
-    static func run(_ arguments: [String]) async throws -> (status: Int32, output: String, errors: String) {
-        try await onOwnThread { Result { try Tool.result(of: arguments) } }.get()
     }
 }

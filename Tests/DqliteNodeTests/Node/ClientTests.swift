@@ -3,10 +3,11 @@ import DqliteNode
 import Foundation
 import Logging
 import TestSupport
+import TestTraits
 import Testing
 
 /// Tests `DqliteClient` with real servers.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.realTime("a node of C dqlite"), .timeLimit(.minutes(2)))
 struct ClientTests {
     @Test(arguments: TestServer.allCases)
     func clientRunsStatementsAndTransactions(_ server: TestServer) async throws {

@@ -8,6 +8,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestTraits
 import Testing
 
 /// Clusters in one process, with real sockets and disks.
@@ -302,7 +303,7 @@ import Testing
     }
 
     /// If the log no longer has the entries that a follower needs, the follower gets a snapshot while clients write.
-    @Test(.timeLimit(.minutes(4))) func laggingFollowerGetsSnapshot() async throws {
+    @Test(.realSockets, .timeLimit(.minutes(4))) func laggingFollowerGetsSnapshot() async throws {
         let log = RecordedLog()
         try await DqliteTestCluster.with(logger: Logger(label: "test") { _ in log }) { configuration in
             configuration.storage.maximumLogSize = 128 << 20

@@ -5,39 +5,25 @@ import DqliteProtocol
 import Foundation
 import Logging
 import NIOCore
+import NodeProcess
+import TestTraits
 import Testing
 
 /// Tests the command-line program `dqlite`.
 @Suite(.blocking, .timeLimit(.minutes(2)))
 struct CommandLineTests {
-    private struct Ended {
-        var status: Int32
-        var output: String
-        var errors: String
-    }
-
-    /// Runs the program and waits until it exits.
-    private func run(_ arguments: [String], input: FileHandle? = nil) throws -> Ended {
-        let (process, output, errors) = try Tool.start(arguments, input: input)
-        let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
-        let reason = String(decoding: errors.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
-        process.waitUntilExit()
-        return Ended(status: process.terminationStatus, output: text, errors: reason)
-    }
-
-    @Test(arguments: [SIGTERM, SIGINT])
+    @Test(.realSockets, arguments: [SIGTERM, SIGINT])
     func servesUntilSignal(signal: Int32) async throws {
         try await withTemporaryDirectoryAsync { path in
-            let (process, output, errors) = try Tool.start([
+            let process = try Tool.start([
                 "node", "--id", "1", "--address", "127.0.0.1:0", "--data-dir", path + "/node",
             ])
-            defer { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
-            let line = Tool.readyLine(output)
-            let prefix = "READY id=1 pid=\(process.processIdentifier) address="
-            try #require(line.hasPrefix(prefix))
-            let address = try #require(DqliteAddress(String(line.dropFirst(prefix.count).dropLast())))
+            defer { process.kill() }
+            let address = try await process.ready().address
+            let line = "READY id=1 pid=\(process.id) address=\(address)\n"
+            try #require(process.output == line)
 
-            let second = try self.run(["node", "--address", "127.0.0.1:0", "--data-dir", path + "/node"])
+            let second = try await Tool.run(["node", "--address", "127.0.0.1:0", "--data-dir", path + "/node"])
             #expect(second.status == 1)
             #expect(second.output == "")
             #expect(second.errors == "dqlite: the directory \(path)/node is in use by another node\n")
@@ -46,28 +32,22 @@ struct CommandLineTests {
                 try await connection.send(ByteBuffer(integer: Preface.dqlite, endianness: .little))
                 #expect(try await connection.call(OpenRequest(name: "test")) == DatabaseResponse())
                 try await connection.exec("CREATE TABLE t (x)")
-                kill(process.processIdentifier, signal)
+                process.signal(signal)
                 #expect(await connection.isClosed())
             }
-            #expect(output.fileHandleForReading.readDataToEndOfFile() == Data())
-            #expect(errors.fileHandleForReading.readDataToEndOfFile() == Data())
-            process.waitUntilExit()
-            #expect(process.terminationReason == .exit)
-            #expect(process.terminationStatus == 0)
+            #expect(await process.end() == ChildProcess.Ended(output: line))
         }
     }
 
     @Test func acceptsLimits() async throws {
         try await withTemporaryDirectoryAsync { path in
-            let (process, output, _) = try Tool.start([
+            let process = try Tool.start([
                 "node", "--address", "127.0.0.1:0", "--data-dir", path + "/node", "--maximum-transaction-size", "64KiB",
                 "--transaction-idle-limit", "30s", "--maximum-transaction-duration", "10min", "--memory-limit",
                 "1048576", "--maximum-log-size", "1GiB", "--log-segment-size", "1MiB",
             ])
-            defer { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
-            let line = Tool.readyLine(output)
-            let host = try #require(line.range(of: "address="))
-            let address = try #require(DqliteAddress(String(line[host.upperBound...].dropLast())))
+            defer { process.kill() }
+            let address = try await process.ready().address
             try await TestConnection.with(address) { connection in
                 try await connection.send(ByteBuffer(integer: Preface.dqlite, endianness: .little))
                 #expect(try await connection.call(OpenRequest(name: "test")) == DatabaseResponse())
@@ -77,29 +57,28 @@ struct CommandLineTests {
                 }
                 #expect(error?.failure.message.contains("65536 bytes") == true)
             }
-            kill(process.processIdentifier, SIGTERM)
-            process.waitUntilExit()
+            try await process.stop()
         }
         for bad in ["1,5MiB", "-1", "1 mile", "9999999999GiB", ""] {
-            let ended = try self.run(["node", "--data-dir", "none", "--memory-limit", bad])
+            let ended = try await Tool.run(["node", "--data-dir", "none", "--memory-limit", bad])
             #expect(ended.status == 64)
         }
-        let ended = try self.run(["node", "--data-dir", "none", "--memory-limit", "8KiB"])
+        let ended = try await Tool.run(["node", "--data-dir", "none", "--memory-limit", "8KiB"])
         #expect(ended.status == 1 && ended.errors.hasPrefix("dqlite: --memory-limit is 8KiB, but must be "))
     }
 
-    @Test func inspectChangesNothing() throws {
-        try withTemporaryDirectory { path in
-            let missing = try self.run(["inspect", "--data-dir", path + "/node"])
+    @Test func inspectChangesNothing() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            let missing = try await Tool.run(["inspect", "--data-dir", path + "/node"])
             #expect(missing.status == 1 && missing.errors.contains("does not belong to a node"))
-            let (process, output, _) = try Tool.start([
+            let process = try Tool.start([
                 "node", "--address", "127.0.0.1:0", "--data-dir", path + "/node", "--log-segment-size", "1MiB",
             ])
-            #expect(Tool.readyLine(output).hasPrefix("READY id=1 "))
-            let running = try self.run(["inspect", "--data-dir", path + "/node"])
+            defer { process.kill() }
+            #expect(try await process.ready().output.hasPrefix("READY id=1 "))
+            let running = try await Tool.run(["inspect", "--data-dir", path + "/node"])
             #expect(running.status == 1 && running.errors.contains("a node is running in the directory"))
-            kill(process.processIdentifier, SIGKILL)
-            process.waitUntilExit()
+            process.kill()
             func files() throws -> [String: Data] {
                 var files: [String: Data] = [:]
                 for name in try FileManager.default.subpathsOfDirectory(atPath: path) {
@@ -110,7 +89,7 @@ struct CommandLineTests {
             // A copy from a backup may lack the lock files.
             for name in ["node/lock", "node/log/lock"] { try FileManager.default.removeItem(atPath: path + "/" + name) }
             let before = try files()
-            let ended = try self.run(["inspect", "--data-dir", path + "/node"])
+            let ended = try await Tool.run(["inspect", "--data-dir", path + "/node"])
             #expect(ended.status == 0)
             #expect(ended.output.hasPrefix("node:        1 at 127.0.0.1:"))
             #expect(ended.output.contains("last entry:  index 2, term 2\n"))
@@ -121,10 +100,10 @@ struct CommandLineTests {
 
     @Test func runsSQL() async throws {
         try await Tool.withNode { node in
-            func sql(_ statements: String) throws -> Ended {
-                try self.run(["sql", "--members", "\(node.address)", "test", statements])
+            func sql(_ statements: String) async throws -> ChildProcess.Ended {
+                try await Tool.run(["sql", "--members", "\(node.address)", "test", statements])
             }
-            let created = try sql(
+            let created = try await sql(
                 """
                 CREATE TABLE t (a, b); -- A comment; with a semicolon
                 INSERT INTO t VALUES (1, NULL), (2.5, 'x;\ty\\');
@@ -135,11 +114,11 @@ struct CommandLineTests {
             #expect(created.output == "a\tb\n1\tNULL\n2.5\tx;\\ty\\\\\nc\\td\nx'0aff'\n")
             #expect(created.status == 0)
 
-            let failed = try sql("DELETE FROM t; BEGIN; DROP TABLE t; SELECT * FROM missing; SELECT 1")
+            let failed = try await sql("DELETE FROM t; BEGIN; DROP TABLE t; SELECT * FROM missing; SELECT 1")
             #expect(failed.errors == "Error: no such table: missing\n")
             #expect(failed.output == "")
             #expect(failed.status == 1)
-            #expect(try sql("SELECT count(*) AS n FROM t;").output == "n\n0\n")
+            #expect(try await sql("SELECT count(*) AS n FROM t;").output == "n\n0\n")
         }
     }
 
@@ -149,14 +128,14 @@ struct CommandLineTests {
             let script = (["BEGIN;", "CREATE TABLE t (a, b);"] + rows + ["COMMIT;", ""]).joined(separator: "\n")
             try script.write(toFile: path + "/dump.sql", atomically: true, encoding: .utf8)
             try await Tool.withNode(in: path, ["--maximum-transaction-size", "2MiB"]) { node in
-                func load(_ options: [String]) throws -> Ended {
-                    let input = try #require(FileHandle(forReadingAtPath: path + "/dump.sql"))
-                    return try self.run(["sql", "--members", "\(node.address)", "test"] + options, input: input)
+                func load(_ options: [String]) async throws -> ChildProcess.Ended {
+                    let input = path + "/dump.sql"
+                    return try await Tool.run(["sql", "--members", "\(node.address)", "test"] + options, input: input)
                 }
-                #expect(try load([]).status == 1)
-                let loaded = try load(["--split-transactions"])
+                #expect(try await load([]).status == 1)
+                let loaded = try await load(["--split-transactions"])
                 #expect(loaded.errors == "" && loaded.status == 0)
-                let count = try self.run(
+                let count = try await Tool.run(
                     ["sql", "--members", "\(node.address)", "test", "SELECT count(*) AS n FROM t"])
                 #expect(count.output == "n\n40\n")
             }
@@ -179,20 +158,20 @@ struct CommandLineTests {
 
                 """
             try script.write(toFile: path + "/dump.sql", atomically: true, encoding: .utf8)
-            let input = try #require(FileHandle(forReadingAtPath: path + "/dump.sql"))
+            let input = path + "/dump.sql"
             try await Tool.withNode(in: path) { node in
                 let members = ["--members", "\(node.address)"]
-                let restored = try self.run(["sql"] + members + ["test"], input: input)
+                let restored = try await Tool.run(["sql"] + members + ["test"], input: input)
                 #expect(restored.errors == "" && restored.output == "" && restored.status == 0)
-                let rows = try self.run(["sql"] + members + ["test", "SELECT a, length(b) FROM t"])
+                let rows = try await Tool.run(["sql"] + members + ["test", "SELECT a, length(b) FROM t"])
                 #expect(rows.output == "a\tlength(b)\n1\t8\n2\t3000000\n")
 
                 // The second copy replaces the first one.
                 for _ in 0..<2 {
-                    let saved = try self.run(["backup"] + members + ["test", path + "/copy.db"])
+                    let saved = try await Tool.run(["backup"] + members + ["test", path + "/copy.db"])
                     #expect(saved.errors == "" && saved.output == "" && saved.status == 0)
                 }
-                let missing = try self.run(["backup"] + members + ["missing", path + "/missing.db"])
+                let missing = try await Tool.run(["backup"] + members + ["missing", path + "/missing.db"])
                 #expect(missing.errors.hasPrefix("Error: ") && missing.status == 1)
                 let files = try FileManager.default.contentsOfDirectory(atPath: path).sorted()
                 #expect(files == ["copy.db", "dump.sql", "node"])
@@ -210,7 +189,7 @@ struct CommandLineTests {
     @Test func movedNodeNeverSendsClientsToItsOldAddress() async throws {
         try await withTemporaryDirectoryAsync { path in
             try PlainSQLite.rows(in: path + "/one.db", "CREATE TABLE t (a)")
-            #expect(try self.run(["import", "--data-dir", path + "/node", "one", path + "/one.db"]).status == 0)
+            #expect(try await Tool.run(["import", "--data-dir", path + "/node", "one", path + "/one.db"]).status == 0)
             for _ in 0..<2 {
                 try await withNode(in: path + "/node") { node in
                     let leader: ServerResponse = try await node.connected { try await $0.call(LeaderRequest()) }
@@ -231,13 +210,13 @@ struct CommandLineTests {
                     CREATE TABLE t (name TEXT, content BLOB);
                     INSERT INTO t VALUES ('\(name)', zeroblob(3000000));
                     """)
-                let ended = try self.run(["import", "--data-dir", path + "/node", name, path + "/\(name).db"])
+                let ended = try await Tool.run(["import", "--data-dir", path + "/node", name, path + "/\(name).db"])
                 #expect(ended.errors == "" && ended.output == "" && ended.status == 0)
             }
             let query = "SELECT name, length(content) AS size FROM t"
             try await Tool.withNode(in: path, ["--maximum-transaction-size", "64KiB"]) { node in
                 let members = ["--members", "\(node.address)"]
-                let changed = try self.run(["sql"] + members + ["one", "UPDATE t SET name = 'new'; \(query)"])
+                let changed = try await Tool.run(["sql"] + members + ["one", "UPDATE t SET name = 'new'; \(query)"])
                 #expect(changed.output == "name\tsize\nnew\t3000000\n")
                 try await withNode(in: path + "/other") {
                     $0.start = .join([node.address])
@@ -249,18 +228,18 @@ struct CommandLineTests {
                     #expect(try PlainSQLite.rows(in: copy, query) == ["new"])
                 }
             }
-            let late = try self.run(["import", "--data-dir", path + "/node", "three", path + "/one.db"])
+            let late = try await Tool.run(["import", "--data-dir", path + "/node", "three", path + "/one.db"])
             #expect(late.status == 1 && late.errors.contains("already in use; import into a new one"))
         }
     }
 
-    @Test func reportsStartErrors() throws {
-        try withTemporaryDirectory { path in
-            let open = try self.run(["node", "--address", "0.0.0.0:0", "--data-dir", path + "/node"])
+    @Test func reportsStartErrors() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            let open = try await Tool.run(["node", "--address", "0.0.0.0:0", "--data-dir", path + "/node"])
             #expect(open.status == 1)
             #expect(open.errors.hasPrefix("dqlite: 0.0.0.0:0 can be reached from other machines"))
             #expect(open.errors.split(separator: "\n").count == 1)
-            let bad = try self.run(["node", "--address", "127.0.0.1:0", "--data-dir", path + "/a/b/c"])
+            let bad = try await Tool.run(["node", "--address", "127.0.0.1:0", "--data-dir", path + "/a/b/c"])
             #expect(bad.status == 1)
             #expect(bad.errors.hasPrefix("dqlite: cannot create the directory \(path)/a/b/c"))
         }

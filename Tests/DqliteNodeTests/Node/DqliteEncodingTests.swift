@@ -4,6 +4,7 @@ import DqliteProtocol
 import LogSimulation
 import NIOCore
 import TestSupport
+import TestTraits
 import Testing
 
 /// A node with real sockets and clients that use the dqlite encoding.
@@ -16,7 +17,7 @@ struct DqliteEncodingTests {
     static let manyRows =
         "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n) SELECT x, printf('%0100d', x) FROM n"
 
-    @Test func everyRequestGetsItsResponse() async throws {
+    @Test(.realSockets) func everyRequestGetsItsResponse() async throws {
         try await withNode { node in
             try await node.opened { connection in
                 #expect(

@@ -5,13 +5,15 @@
     import Logging
     import NIOCore
     import NIOPosix
+    import NodeProcess
+    import TestTraits
     import Testing
 
     /// Clients try to use up the resources of a node, which runs in its own process.
     @Suite(.blocking, .timeLimit(.minutes(3)), .serialized)
     struct HostileClientTests {
         private func withConnection(
-            to node: NodeProcess, _ database: String = "test", _ body: (DqliteConnection) async throws -> Void
+            to node: ChildProcess, _ database: String = "test", _ body: (DqliteConnection) async throws -> Void
         ) async throws {
             var configuration = DqliteConnectionConfiguration()
             configuration.callTimeout = .seconds(60)
@@ -22,7 +24,7 @@
                 body)
         }
 
-        @Test func statementsHaveLimitedMemory() async throws {
+        @Test(.realTime("the memory of a process")) func statementsHaveLimitedMemory() async throws {
             var nested = "WITH a0 AS (SELECT x FROM t)"
             for level in 1...23 {
                 nested += ", a\(level) AS (SELECT x FROM a\(level - 1) UNION ALL SELECT x FROM a\(level - 1))"
@@ -77,7 +79,7 @@
         }
 
         /// Opens connections that only send the handshake.
-        private func connect(to node: NodeProcess, count: Int) async throws -> [any Channel] {
+        private func connect(to node: ChildProcess, count: Int) async throws -> [any Channel] {
             let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             var channels: [any Channel] = []
             for _ in 0..<count {

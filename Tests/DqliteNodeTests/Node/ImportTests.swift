@@ -1,5 +1,7 @@
 import CSQLite
 import Foundation
+import NodeProcess
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -17,7 +19,7 @@ struct ImportTests {
 
     private static func run(
         _ file: String, as name: String = "shop", in path: String
-    ) async throws -> (status: Int32, output: String, errors: String) {
+    ) async throws -> ChildProcess.Ended {
         try await Tool.run(["import", "--data-dir", path + "/node", name, file])
     }
 
@@ -201,7 +203,7 @@ struct ImportTests {
         }
     }
 
-    @Test(arguments: [SIGINT, SIGTERM, SIGKILL], [false, true])
+    @Test(.realTime("computing that takes time"), arguments: [SIGINT, SIGTERM, SIGKILL], [false, true])
     func signalLeavesNoEmptyCluster(signal: Int32, isSecond: Bool) async throws {
         try await withTemporaryDirectoryAsync { path in
             try PlainSQLite.rows(in: path + "/shop.db", Self.shop)
@@ -216,10 +218,10 @@ struct ImportTests {
                 UPDATE sqlite_schema SET sql = replace(sql, 'a + 0', 'length(hex(zeroblob(3000000 + a)))')
                 """)
             if isSecond { #expect(try await Self.run(path + "/shop.db", as: "first", in: path).status == 0) }
-            let (process, _, _) = try Tool.start(["import", "--data-dir", path + "/node", "shop", path + "/slow.db"])
-            defer { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
+            let process = try Tool.start(["import", "--data-dir", path + "/node", "shop", path + "/slow.db"])
+            defer { process.kill() }
             try await RecordedCluster.wait { access(path + "/node/importing", F_OK) == 0 || !process.isRunning }
-            kill(process.processIdentifier, signal)
+            process.signal(signal)
             try await RecordedCluster.wait { !process.isRunning }
             if signal == SIGKILL {
                 let error = await #expect(throws: DqliteNodeError.self) {
@@ -231,7 +233,7 @@ struct ImportTests {
                 #expect(try await Self.run(path + "/shop.db", in: path).status == 0)
                 try await Self.expect("SELECT count(*) FROM t", in: path, is: ["501"])
             } else {
-                #expect(process.terminationStatus == 128 + signal)
+                #expect(process.status == (128 + signal) << 8)
                 #expect((access(path + "/node", F_OK) == 0) == isSecond)
             }
             if isSecond { try await Self.expect("SELECT count(*) FROM t", of: "first", in: path, is: ["501"]) }

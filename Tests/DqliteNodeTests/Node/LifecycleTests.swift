@@ -6,6 +6,7 @@ import Logging
 import NIOCore
 import ServiceLifecycle
 import Synchronization
+import TestTraits
 import Testing
 
 /// Tests how nodes start and stop.
@@ -162,7 +163,7 @@ struct LifecycleTests {
         }
     }
 
-    @Test func cancellationStopsNodeImmediately() async throws {
+    @Test(.realTime("DNS")) func cancellationStopsNodeImmediately() async throws {
         try await withTemporaryDirectoryAsync { path in
             let node = DqliteNode(
                 configuration: .init(address: .hostname("localhost", port: 0), dataDirectory: path + "/node"),

@@ -7,6 +7,7 @@ import Logging
 import NIOCore
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// The number of bytes that a node may still receive.
@@ -133,7 +134,7 @@ private final class ByteLimit: ChannelInboundHandler {
     }
 
     /// Each node loses its data once. It must return to the cluster, and no rows may be lost.
-    @Test func membersReturnAfterLosingTheirData() async throws {
+    @Test(.realSockets) func membersReturnAfterLosingTheirData() async throws {
         try await self.withMembers { members in
             for member in members { _ = try await member.node.waitUntilReady() }
             try await self.withClient(members) { client in

@@ -2,6 +2,7 @@ import DqliteClient
 import DqliteTesting
 import Foundation
 import Logging
+import TestTraits
 import Testing
 
 private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
@@ -21,7 +22,7 @@ private func counting(to count: Int) -> DqliteMigrations {
             + (1...count).map { DqliteMigration("\($0)", sql: "INSERT INTO step VALUES (\($0));\n") })
 }
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.realTime("a node of C dqlite"), .timeLimit(.minutes(2)))
 struct MigrationTests {
     private static let book = DqliteMigration(
         "0001_create_book",

@@ -1,5 +1,6 @@
 import DqliteNode
 import Foundation
+import NodeProcess
 import TestSupport
 import Testing
 
@@ -7,7 +8,7 @@ import Testing
 @Suite(.blocking, .timeLimit(.minutes(2))) struct ProcessEventTests {
     @Test func nodeIgnoresSIGHUP() async throws {
         try await Tool.withNode { node in
-            #expect(kill(node.pid, SIGHUP) == 0)
+            #expect(kill(node.id, SIGHUP) == 0)
             let result = try await Tool.run(["sql", "--members", "\(node.address)", "test", "SELECT 6 * 7"])
             #expect(result.status == 0 && result.output.contains("42"))
         }
@@ -21,17 +22,13 @@ import Testing
             while write(full, "x", 1) == 1 {}
             _ = fcntl(full, F_SETFL, 0)
             let address = "127.0.0.1:\(LoopbackPort.unassigned())"
-            let process = Process()
-            process.executableURL = Tool.url
-            process.arguments = ["node", "--address", address, "--data-dir", path + "/node", "--log-level", "trace"]
-            (process.standardOutput, process.standardError) = (pipe.fileHandleForWriting, pipe.fileHandleForWriting)
-            try process.run()
-            defer { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
+            let arguments = ["node", "--address", address, "--data-dir", path + "/node", "--log-level", "trace"]
+            let process = try ChildProcess([Tool.url.path] + arguments, log: "/dev/fd/\(full)")
+            defer { process.kill() }
             let result = try await Tool.run(["sql", "--members", address, "test", "CREATE TABLE t (a)"])
             try #require(result.status == 0)
-            process.terminate()
-            while process.isRunning { try await Task.sleep(for: .milliseconds(10)) }
-            #expect(process.terminationReason == .exit && process.terminationStatus == 0)
+            process.signal(SIGTERM)
+            #expect(await process.waitForExit(timeout: .seconds(100)) == 0)
             withExtendedLifetime(pipe) {}
         }
     }

@@ -1,5 +1,7 @@
 import Foundation
+import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -45,7 +47,7 @@ struct ProgressTests {
         #expect(!remaining.contains("\u{1b}"))
     }
 
-    @Test func commandsShowProgressOnlyOnATerminal() async throws {
+    @Test(.realTime("a terminal")) func commandsShowProgressOnlyOnATerminal() async throws {
         try await withTemporaryDirectoryAsync { path in
             let data = ["--data-dir", path + "/node"]
             try PlainSQLite.rows(in: path + "/a.db", "CREATE TABLE t AS SELECT 1 AS a")

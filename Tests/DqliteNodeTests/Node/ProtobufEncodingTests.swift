@@ -3,6 +3,7 @@ import DqliteNode
 import DqliteProtocol
 import DqliteWire
 import NIOCore
+import TestTraits
 import Testing
 
 /// A node with real sockets and clients that use the protobuf encoding.
@@ -85,7 +86,7 @@ struct ProtobufEncodingTests {
         }
     }
 
-    @Test func concurrentRequestsAllComplete() async throws {
+    @Test(.realSockets) func concurrentRequestsAllComplete() async throws {
         try await withNode { node in
             try await self.opened(node) { connection in
                 _ = try await connection.call(self.exec(2, "CREATE TABLE t (x)"))

@@ -4,6 +4,7 @@ import Foundation
 import Logging
 import NIOCore
 import Synchronization
+import TestTraits
 import Testing
 
 /// Whether a node is disconnected from the others.
@@ -97,7 +98,7 @@ private final class PartitionHandler: ChannelInboundHandler {
         }
     }
 
-    @Test func onlyVoterKeepsItsVote() async throws {
+    @Test(.realSockets) func onlyVoterKeepsItsVote() async throws {
         try await self.nodes.withMembers(2, running: 1) { _, _ in
             .bootstrap
         } _: { members in

@@ -3,10 +3,12 @@
     import DqliteNode
     import DqliteProtocol
     import NIOCore
+    import NodeProcess
+    import TestTraits
     import Testing
 
     /// Clients read a result of 100 MB slowly. The node runs in its own process, so that its memory can be measured.
-    @Suite(.blocking, .timeLimit(.minutes(3)), .serialized)
+    @Suite(.realTime("the memory of a process"), .blocking, .timeLimit(.minutes(3)), .serialized)
     struct SlowReaderTests {
         private static let rowCount = 100_000
 
@@ -71,7 +73,7 @@
             }
         }
 
-        private func opened(_ node: NodeProcess, _ body: (TestConnection) async throws -> Void) async throws {
+        private func opened(_ node: ChildProcess, _ body: (TestConnection) async throws -> Void) async throws {
             try await TestConnection.with(node.address) { connection in
                 try await connection.send(ByteBuffer(integer: Preface.dqlite, endianness: .little))
                 #expect(try await connection.call(OpenRequest(name: "test")) == DatabaseResponse())
@@ -81,7 +83,7 @@
 
         /// Runs requests on another connection while the slow client reads nothing. Returns the size of the node's
         /// memory after these requests.
-        private func sizeInUse(_ node: NodeProcess) async throws -> Int {
+        private func sizeInUse(_ node: ChildProcess) async throws -> Int {
             try await self.opened(node) { other in
                 for _ in 0..<100 { _ = try await other.query("SELECT 1") }
             }

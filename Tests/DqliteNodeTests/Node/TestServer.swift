@@ -32,9 +32,13 @@ enum TestServer: CaseIterable {
             if self == .cDqlite {
                 let address = address ?? .hostname("127.0.0.1", port: LoopbackPort.unassigned())
                 let arguments = ["1", address.description, path + "/c-dqlite"]
-                let process = try ServerProcess(try Self.cNode.get(), arguments)
-                defer { process.stop() }
-                return try await body(address)
+                let process = try ChildProcess([Self.cNode.get()] + arguments)
+                defer { process.kill() }
+                try await process.ready()
+                try await body(address)
+                process.signal(SIGTERM)
+                await process.end()
+                return
             }
         #endif
         try await withNode(in: path + "/node") { configuration in
@@ -72,20 +76,15 @@ enum TestServer: CaseIterable {
     }
 
     #if os(Linux)
-        private struct CannotCompile: Error {}
-
         /// The program of the C dqlite node, which is compiled once.
         private static let cNode = Result {
             let source = URL(filePath: #filePath).appending(
                 path: "../../../../Benchmarks/ClusterBenchmark/CNode/c-dqlite-node.c")
-            let program = ServerProcess.binaries.appending(path: "c-dqlite-node")
-            let compiler = Process()
-            compiler.executableURL = URL(filePath: "/usr/bin/env")
-            compiler.arguments = ["clang", "-o", program.path, source.standardized.path, "-ldqlite"]
-            try compiler.run()
-            compiler.waitUntilExit()
-            // The compiler has already printed the reason.
-            guard compiler.terminationStatus == 0 else { throw CannotCompile() }
+            let program = ChildProcess.program("c-dqlite-node")
+            let compiler = try ChildProcess([
+                "/usr/bin/env", "clang", "-o", program, source.standardized.path, "-ldqlite",
+            ])
+            guard compiler.blockUntilEnd().status == 0 else { throw compiler.failure("has failed") }
             return program
         }
     #endif

@@ -5,6 +5,7 @@ import DqliteRaft
 import DqliteWire
 import Foundation
 import Logging
+import NodeProcess
 import Synchronization
 import TestSupport
 import Testing
@@ -71,14 +72,8 @@ private final class MixedCluster {
             try await Task.sleep(for: .milliseconds(5))
         }
         let members = self.addresses.map(\.description).joined(separator: ",")
-        return try await onOwnThread {
-            Result {
-                let (process, output, errors) = try Tool.start(["upgrade", "--members", members])
-                let text = [output, errors].map { $0.fileHandleForReading.readDataToEndOfFile() }.joined()
-                process.waitUntilExit()
-                return (String(decoding: text, as: UTF8.self), process.terminationStatus)
-            }
-        }.get()
+        let ended = try await Tool.run(["upgrade", "--members", members])
+        return (ended.output + ended.errors, ended.status)
     }
 }
 
@@ -207,10 +202,8 @@ struct VersionTests {
         }
     }
 
-    @Test func programPrintsVersions() throws {
-        let (process, output, _) = try Tool.start(["--version"])
-        let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
-        process.waitUntilExit()
+    @Test func programPrintsVersions() async throws {
+        let text = try await Tool.run(["--version"]).output
         #expect(text.wholeMatch(of: /dqlite \d+\.\d+\.\d+\S*\nformats 1 to 4\nSQLite 3\.\d+\.\d+\n/) != nil)
     }
 }

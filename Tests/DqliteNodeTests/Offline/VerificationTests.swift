@@ -1,6 +1,7 @@
 import DqliteLog
 import DqliteRaft
 import Foundation
+import NodeProcess
 import Testing
 
 @testable import DqliteNode
@@ -84,14 +85,16 @@ struct VerificationTests {
 
     @Test func commandsReportThroughTheirStatus() async throws {
         try await StoppedNode.with(imported: Self.table, logged: [Self.write]) { node in
-            func status(_ arguments: String...) throws -> Int32 {
-                try Tool.result(of: arguments + ["--data-dir", node.directory]).status
+            func status(_ arguments: String...) async throws -> Int32 {
+                try await Tool.run(arguments + ["--data-dir", node.directory]).status
             }
-            #expect(try [status("verify"), status("salvage", node.path + "/first")] == [0, 0])
+            #expect(try await [status("verify"), status("salvage", node.path + "/first")] == [0, 0])
             try node.flip(page: try node.pages(where: "name = 't' AND pagetype = 'leaf'")[0])
-            #expect(try [status("verify"), status("salvage", node.path + "/second")] == [1, 2])
+            #expect(try await [status("verify"), status("salvage", node.path + "/second")] == [1, 2])
             #expect(
-                try [status("salvage", node.path + "/first"), status("salvage", node.directory + "/new")] == [1, 1])
+                try await [status("salvage", node.path + "/first"), status("salvage", node.directory + "/new")] == [
+                    1, 1,
+                ])
             #expect(!FileManager.default.fileExists(atPath: node.directory + "/new"))
         }
     }

@@ -1,6 +1,7 @@
 import DqliteProtocol
 import Foundation
 import NIOCore
+import NodeProcess
 import TestSupport
 import Testing
 

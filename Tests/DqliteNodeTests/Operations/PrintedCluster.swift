@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import NIOPosix
+import NodeProcess
 import TestSupport
 import Testing
 
@@ -8,11 +9,7 @@ import Testing
 ///
 /// Machine N of the manual, `10.0.0.N:9001`, becomes a port on the loopback interface and a directory.
 final class PrintedCluster {
-    struct Ended {
-        var status: Int32
-        var output: String
-        var errors: String
-    }
+    typealias Ended = ChildProcess.Ended
 
     static let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../..").standardized
     static let three = "10.0.0.1:9001,10.0.0.2:9001,10.0.0.3:9001"
@@ -22,7 +19,7 @@ final class PrintedCluster {
     var variables = ["DQLITE_LOG_SEGMENT_SIZE": "1MiB"]
     private let ports = (0..<10).map { _ in LoopbackPort.unassigned() }
     private let httpPorts = (0..<10).map { _ in LoopbackPort.unassigned() }
-    private var nodes: [Int: Process] = [:]
+    private var nodes: [Int: ChildProcess] = [:]
 
     private init(path: String) { self.path = path }
 
@@ -40,18 +37,17 @@ final class PrintedCluster {
     func httpPort(_ machine: Int) -> Int { self.httpPorts[machine] }
     func directory(_ machine: Int) -> String { "\(self.path)/data\(machine)" }
 
-    private func process(_ command: String, on machine: Int, log: String) throws -> Process {
+    private func process(
+        _ command: String, on machine: Int, log: String? = nil, variables: [String: String] = [:]
+    ) throws -> ChildProcess {
         var command = command.replacing(/\/var\/lib\/\w+|\bDIR\b/, with: self.directory(machine))
             .replacing("/etc/dqlite", with: self.path)
         for machine in 1..<10 { command = command.replacing("10.0.0.\(machine):9001", with: self.address(machine)) }
-        let process = Process()
-        process.executableURL = URL(filePath: "/bin/sh")
-        process.arguments = ["-c", "exec 2>>\(log).errors >>\(log).output </dev/null; " + command]
-        process.currentDirectoryURL = URL(filePath: self.path)
-        let inherited = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("DQLITE_") }
-        let search = Tool.url.deletingLastPathComponent().path + ":" + (inherited["PATH"] ?? "")
-        process.environment = inherited.merging(["PATH": search]) { $1 }
-        return process
+        var environment = Tool.environment.merging(variables) { $1 }
+        environment["PATH"] = Tool.url.deletingLastPathComponent().path + ":" + (environment["PATH"] ?? "")
+        return try ChildProcess(
+            ["/bin/sh", "-c", "cd \"$0\"; " + command, self.path], output: log.map { "\(self.path)/\($0).output" },
+            errors: log.map { "\(self.path)/\($0).errors" }, environment: environment)
     }
 
     private func text(of file: String) -> String {
@@ -60,11 +56,9 @@ final class PrintedCluster {
 
     /// Starts a command that runs until it is stopped.
     func start(_ machine: Int, _ command: String) throws {
-        let process = try self.process("exec " + command, on: machine, log: "node\(machine)")
-        process.environment?.merge(self.variables) { $1 }
-        process.environment?["DQLITE_HTTP"] = "127.0.0.1:\(self.httpPort(machine))"
-        try process.run()
-        self.nodes[machine] = process
+        let variables = self.variables.merging(["DQLITE_HTTP": "127.0.0.1:\(self.httpPort(machine))"]) { $1 }
+        self.nodes[machine] = try self.process(
+            "exec " + command, on: machine, log: "node\(machine)", variables: variables)
     }
 
     /// Starts nodes with the command of "Start a cluster".
@@ -84,12 +78,12 @@ final class PrintedCluster {
     }
 
     func signal(_ machine: Int, _ number: Int32) {
-        if let process = self.nodes[machine], process.isRunning { kill(process.processIdentifier, number) }
+        self.nodes[machine]?.signal(number)
     }
 
     func stop(_ machines: Int..., with signal: Int32 = SIGTERM) {
         for machine in machines { self.signal(machine, signal) }
-        for machine in machines { self.nodes.removeValue(forKey: machine)?.waitUntilExit() }
+        for machine in machines { _ = self.nodes.removeValue(forKey: machine)?.blockUntilEnd() }
     }
 
     func log(_ machine: Int) -> String { self.text(of: "node\(machine).errors") }
@@ -98,13 +92,7 @@ final class PrintedCluster {
 
     /// Runs a command, which may fail.
     func attempt(_ command: String, on machine: Int = 1) async throws -> Ended {
-        let name = UUID().uuidString
-        let process = try self.process(command, on: machine, log: name)
-        let status = try await withCheckedThrowingContinuation { continuation in
-            process.terminationHandler = { continuation.resume(returning: $0.terminationStatus) }
-            do { try process.run() } catch { continuation.resume(throwing: error) }
-        }
-        return Ended(status: status, output: self.text(of: name + ".output"), errors: self.text(of: name + ".errors"))
+        try await self.process(command, on: machine).end()
     }
 
     /// Runs a command that must succeed, and returns its output.

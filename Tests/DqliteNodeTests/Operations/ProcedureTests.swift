@@ -1,6 +1,7 @@
 import DqliteClient
 import Foundation
 import Logging
+import NodeProcess
 import TestSupport
 import Testing
 

@@ -2,6 +2,7 @@ import DqliteProtocol
 import DqliteTesting
 import Foundation
 import Logging
+import NodeProcess
 import Testing
 
 @testable import DqliteNode

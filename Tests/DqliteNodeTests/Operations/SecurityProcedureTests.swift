@@ -4,11 +4,13 @@
     import Logging
     import NIOCore
     import NIOPosix
+    import NodeProcess
     import Synchronization
+    import TestTraits
     import Testing
 
     /// Performs the procedures of `docs/security.md`.
-    @Suite(.blocking, .timeLimit(.minutes(5)))
+    @Suite(.realTime("OpenSSL in a pipeline"), .blocking, .timeLimit(.minutes(5)))
     struct SecurityProcedureTests {
         private static let files = "--tls-certificate tls/node.crt --tls-key tls/node.key --tls-ca tls/ca.crt"
 

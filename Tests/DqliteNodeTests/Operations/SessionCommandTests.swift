@@ -1,4 +1,6 @@
 import Foundation
+import NodeProcess
+import TestTraits
 import Testing
 
 /// Follows "Find the client that blocks the others" in `docs/monitoring.md`, with real processes.
@@ -34,7 +36,7 @@ struct SessionCommandTests {
         (WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c); COMMIT"
         """
 
-    @Test func operatorFindsAndEndsTheHolder() async throws {
+    @Test(.realTime("computing that takes time")) func operatorFindsAndEndsTheHolder() async throws {
         try await PrintedCluster.with { cluster in
             let members = "--members 10.0.0.1:9001"
             try cluster.start(1, members: "10.0.0.1:9001")

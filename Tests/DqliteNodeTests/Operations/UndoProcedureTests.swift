@@ -1,10 +1,12 @@
 import Foundation
+import NodeProcess
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Performs the procedures of `docs/backups.md`. `scripts/test-s3` runs them against MinIO too.
-@Suite(.blocking, .timeLimit(.minutes(5)))
+@Suite(.realSockets, .blocking, .timeLimit(.minutes(5)))
 struct UndoProcedureTests {
     @Test func getsBackATableATenantAndTheCluster() async throws {
         try await BackupSite.with { site in
@@ -83,6 +85,10 @@ struct UndoProcedureTests {
                 let tenant = "dqlite sql --members 10.0.0.1:9001 tenant-42 'SELECT a FROM t'"
                 #expect(try await cluster.run(tenant).hasSuffix("42\n"))
 
+                // A moment that has this database has all earlier writes too.
+                try await cluster.run("dqlite sql --members 10.0.0.1:9001 witness 'CREATE TABLE t (a)'")
+                try await waitForDatabases(["bookmarks", "tenant-42", "witness"])
+                try await cluster.run("dqlite database delete --members 10.0.0.1:9001 --yes witness")
                 try await waitForDatabases(["bookmarks", "tenant-42"])
                 cluster.stop(1, 2, 3, with: SIGKILL)
                 for machine in 1...3 { try FileManager.default.removeItem(atPath: cluster.directory(machine)) }

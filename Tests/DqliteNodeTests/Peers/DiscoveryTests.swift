@@ -4,6 +4,7 @@ import Foundation
 import Logging
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -73,7 +74,7 @@ import Testing
         for hosts in [[], ["10.0.0.2"]] { #expect(self.founders(hosts).nextStep(own: own, responses: [:]) == .join) }
     }
 
-    @Test func systemResolvesNames() {
+    @Test(.realTime("DNS")) func systemResolvesNames() {
         #expect(Discovery.resolve("localhost").contains { $0 == "127.0.0.1" || $0 == "::1" })
         #expect(Discovery.resolve("missing.invalid").isEmpty)
     }

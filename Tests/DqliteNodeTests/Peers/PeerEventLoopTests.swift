@@ -1,10 +1,11 @@
 import NIOCore
 import NIOPosix
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct PeerEventLoopTests {
+@Suite(.realTime("UDP")) struct PeerEventLoopTests {
     @Test func clientsRunNoSQLOnEventLoopWithConnectionFromOtherNode() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let (loop, other) = (group.next(), group.next())

@@ -3,6 +3,7 @@ import DqliteTransport
 import Foundation
 import Logging
 import NIOCore
+import NodeProcess
 import TestSupport
 import Testing
 
@@ -33,9 +34,7 @@ struct RecordedCluster {
 
     static func unpack(_ release: String, _ name: String, in path: String) throws {
         let archive = "\(Self.fixtures)/\(release)/\(name).tar.gz"
-        let tar = try Process.run(URL(filePath: "/usr/bin/env"), arguments: ["tar", "-xzf", archive, "-C", path])
-        tar.waitUntilExit()
-        try #require(tar.terminationStatus == 0)
+        try #require(ChildProcess(["/usr/bin/env", "tar", "-xzf", archive, "-C", path]).blockUntilEnd().status == 0)
     }
 
     private init(_ release: String, _ name: String, in path: String) throws {

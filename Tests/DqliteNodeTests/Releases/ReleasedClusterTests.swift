@@ -1,6 +1,7 @@
 import DqliteProtocol
 import DqliteRaft
 import Foundation
+import NodeProcess
 import Synchronization
 import Testing
 
@@ -52,7 +53,7 @@ struct ReleasedClusterTests {
             let before = try RecordedCluster.files(in: cluster.path)
             #expect(before.keys.contains("3/installing/record") == (name == "snapshot"))
             for (id, address) in cluster.addresses {
-                let result = try Tool.result(of: ["inspect", "--data-dir", cluster.directory(id)])
+                let result = try await Tool.run(["inspect", "--data-dir", cluster.directory(id)])
                 #expect(result.output.hasPrefix("node:        \(id) at \(address)\n"), "\(result.errors)")
                 #expect(result.output.contains("\n  1 at ") == (id != 5))
             }
@@ -68,10 +69,10 @@ struct ReleasedClusterTests {
             cluster.joins = false
             let (path, own) = (cluster.directory(2), "2@\(try #require(cluster.addresses[2]))")
             let recover = ["recover", "--data-dir", path]
-            #expect(try Tool.result(of: recover + ["--id", "1"]).errors.contains("belongs to node 2"))
-            let missing = try Tool.result(of: recover + ["--id", "2", "--cluster", "1@127.0.0.1:1"])
+            #expect(try await Tool.run(recover + ["--id", "1"]).errors.contains("belongs to node 2"))
+            let missing = try await Tool.run(recover + ["--id", "2", "--cluster", "1@127.0.0.1:1"])
             #expect(missing.status == 64 && missing.errors.contains("do not include this node"))
-            let result = try Tool.result(of: recover + (listsCluster ? ["--cluster", own] : []))
+            let result = try await Tool.run(recover + (listsCluster ? ["--cluster", own] : []))
             let line = listsCluster ? "a member of the cluster \(own).\n" : "the only member of a new cluster.\n"
             #expect(result.output.hasPrefix("Node 2 in \(path) is now " + line), "\(result.errors)")
             try await cluster.run([2]) { try await cluster.checkRows(on: $0) }

@@ -1,4 +1,5 @@
 import Foundation
+import NodeProcess
 import Testing
 
 @testable import DqliteNode
@@ -48,8 +49,8 @@ struct ReleasedInterfaceTests {
         #expect(Set(folders.filter { !$0.hasPrefix(".") }) == Set(RecordedCluster.releases))
     }
 
-    @Test func subcommandsAndFlagsRemain() throws {
-        let output = try Tool.result(of: ["--experimental-dump-help"]).output
+    @Test func subcommandsAndFlagsRemain() async throws {
+        let output = try await Tool.run(["--experimental-dump-help"]).output
         let current = try JSONDecoder().decode(Help.self, from: Data(output.utf8)).command.lines
         let released = try self.released("flags.txt")
         #expect(released.contains("recover --cluster VALUE"))
@@ -73,7 +74,7 @@ struct ReleasedInterfaceTests {
             try await Tool.withNode(in: cluster.path, flags.split(separator: " ").map { String($0) }) { node in
                 let sql = ["sql", "--members", "\(node.address)", "test", "SELECT count(*) AS n FROM items"]
                 // The recording inserts six rows and deletes one.
-                let result = try Tool.result(of: sql)
+                let result = try await Tool.run(sql)
                 #expect(result.output == "n\n5\n", "\(result.errors)")
             }
         }

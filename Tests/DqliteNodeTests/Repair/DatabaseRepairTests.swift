@@ -6,6 +6,7 @@ import DqliteRaft
 import DqliteTesting
 import Foundation
 import Logging
+import NodeProcess
 import Synchronization
 import Testing
 

@@ -2,7 +2,9 @@ import DqliteClient
 import DqliteRaft
 import DqliteTesting
 import Foundation
+import NodeProcess
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -91,7 +93,7 @@ import Testing
         }
     }
 
-    @Test(arguments: RepairCluster.versions)
+    @Test(.realSockets, arguments: RepairCluster.versions)
     func leaderHandsOverWithoutFailingTheWrite(version: ClusterVersion) async throws {
         try await RepairCluster.with(version: version) { cluster in
             // After a restart, the node has none of the pages in memory.

@@ -2,6 +2,8 @@
     import DqliteClient
     import DqliteTransport
     import Foundation
+    import NodeProcess
+    import TestTraits
     import Testing
 
     @testable import DqliteNode
@@ -38,7 +40,7 @@
             }
         }
 
-        @Test func commandIssuesWhatOpenSSLAccepts() async throws {
+        @Test(.realTime("OpenSSL in a pipeline")) func commandIssuesWhatOpenSSLAccepts() async throws {
             try await PrintedCluster.with { cluster in
                 try await cluster.run(
                     "umask 0; dqlite certificates t --nodes 'db.example:1, [::1]:1' --client app --days 3")

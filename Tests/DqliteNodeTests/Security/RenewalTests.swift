@@ -1,7 +1,9 @@
 #if TLS
     import DqliteClient
     import Foundation
+    import NodeProcess
     import Synchronization
+    import TestTraits
     import Testing
 
     @testable import DqliteNode
@@ -90,7 +92,7 @@
         }
 
         /// BoringSSL does not verify the certificate of a session that a client resumes.
-        @Test(arguments: ["-tls1_2", "-tls1_3"])
+        @Test(.realTime("a client of OpenSSL"), arguments: ["-tls1_2", "-tls1_3"])
         func expiredClientCannotResumeItsSession(version: String) async throws {
             try await SecureNode.with { node in
                 try await PrintedCluster.with { shell in

@@ -10,6 +10,7 @@
     import NIOPosix
     import Synchronization
     import TestSupport
+    import TestTraits
     import Testing
 
     @testable import DqliteNode
@@ -37,7 +38,7 @@
             }
         }
 
-        @Test func clientVerifiesTheName() async throws {
+        @Test(.realSockets) func clientVerifiesTheName() async throws {
             try await SecureNode.with(hosts: "*.db.example,10.0.0.1") { node in
                 var tls = try node.authority.issue("app")
                 #expect(await node.failure(tls).contains(#"valid for "*.db.example", "10.0.0.1", not for 127.0.0.1"#))

@@ -1,4 +1,5 @@
 import Foundation
+import NodeProcess
 import TestSupport
 import Testing
 

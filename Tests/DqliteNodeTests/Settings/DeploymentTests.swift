@@ -1,4 +1,5 @@
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -19,7 +20,7 @@ struct DeploymentTests {
         return process.terminationStatus
     }
 
-    @Test func scriptInstallsTheProgramWithCompletions() throws {
+    @Test(.realTime("other programs")) func scriptInstallsTheProgramWithCompletions() throws {
         try withTemporaryDirectory { path in
             let files = FileManager.default
             #expect(try Self.install(path + "/missing", in: path) != 0)

@@ -86,16 +86,9 @@ final class CrashTrial {
     private var data: URL { self.directory.appending(path: "data") }
     private var archive: URL { self.directory.appending(path: "archive") }
 
-    private var archiveArguments: [String] { ["--log-archive", self.archive.path(percentEncoded: false)] }
-
-    private func start() throws -> ServerProcess {
-        do {
-            return try ServerProcess(
-                ServerProcess.binaries.appending(path: "dqlite"),
-                ServerProcess.nodeArguments(on: self.data) + self.archiveArguments, errors: self.errors)
-        } catch is ServerProcess.NotReady {
-            throw CheckFailure(problems: ["the node did not start"])
-        }
+    private func start() throws -> ChildProcess {
+        let arguments = ChildProcess.nodeArguments(in: self.data.path) + ["--log-archive", self.archive.path]
+        return try ChildProcess([ChildProcess.program("dqlite")] + arguments, errors: self.errors.path)
     }
 
     /// The standard error of all processes.
@@ -117,7 +110,7 @@ final class CrashTrial {
         if self.random.below(8) == 0 {
             try await self.killDuringStartup(after: .milliseconds(self.random.below(60)))
         }
-        let node = try self.start()
+        let node = try await self.start().ready()
         // End the process even if the check fails.
         defer { node.kill() }
         try await self.check(port: node.port)
@@ -126,7 +119,7 @@ final class CrashTrial {
         try self.checkForAlarms()
     }
 
-    private static func write(_ workers: [Worker], _ node: ServerProcess, for delay: Duration) async {
+    private static func write(_ workers: [Worker], _ node: ChildProcess, for delay: Duration) async {
         let port = node.port
         await withTaskGroup(of: Void.self) { group in
             for worker in workers { group.addTask { await worker.run(port: port) } }
@@ -137,17 +130,9 @@ final class CrashTrial {
     }
 
     private func killDuringStartup(after delay: Duration) async throws {
-        let process = Process()
-        process.executableURL = ServerProcess.binaries.appending(path: "dqlite")
-        process.arguments = ServerProcess.nodeArguments(on: self.data) + self.archiveArguments
-        process.standardOutput = FileHandle.nullDevice
-        let descriptor = open(self.errors.path(percentEncoded: false), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw CocoaError(.fileWriteUnknown) }
-        process.standardError = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
-        try process.run()
+        let process = try self.start()
         try? await Task.sleep(for: delay)
-        kill(process.processIdentifier, SIGKILL)
-        process.waitUntilExit()
+        process.kill()
         self.killsDuringStartup += 1
     }
 
@@ -199,11 +184,10 @@ final class CrashTrial {
     ///
     /// - Returns: A summary of the run.
     func finish() async throws -> String {
-        let node = try self.start()
+        let node = try await self.start().ready()
         defer { node.kill() }
         try await self.check(port: node.port)
-        let status = node.stop()
-        guard status == 0 else { throw CheckFailure(problems: ["the node exited with status \(status) after SIGTERM"]) }
+        try await node.stop()
         try self.checkForAlarms()
         let (files, entries) = try Replay.databases(
             of: [self.archive, self.data.appending(path: "log")], scratch: self.directory.appending(path: "replay"))

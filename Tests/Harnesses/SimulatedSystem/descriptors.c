@@ -2,6 +2,7 @@
 #include "system.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -53,8 +54,36 @@ EXPORT int fcntl(int number, int command, ...) {
     return command == F_DUPFD || command == F_DUPFD_CLOEXEC ? copied(number, result) : result;
 }
 
+// A shell replaces its standard descriptors.
+EXPORT int dup2(int number, int copy) {
+    if (number != copy && descriptor_of(copy)->kind != SOCKET && self && copy >= 0) descriptors[copy].kind = UNKNOWN;
+    return REAL(dup2)(number, copy);
+}
+
+// Lets the other threads run until a pipe is ready.
+static void await_pipe(int number, short event) {
+    if (REAL(fcntl)(number, F_GETFL) & O_NONBLOCK) return;
+    while (poll(&(struct pollfd){number, event, 0}, 1, 0) == 0) block(NULL, world->now + MILLISECOND);
+}
+
+// A pipe that is ready takes only `PIPE_BUF` bytes for certain.
+static ssize_t write_pipe(int number, const struct iovec *pieces, int count) {
+    ssize_t total = 0;
+    for (const struct iovec *piece = pieces; piece < pieces + count; piece++) {
+        for (ssize_t done = 0, size; done < (ssize_t)piece->iov_len; done += size, total += size) {
+            await_pipe(number, POLLOUT);
+            size = earlier((ssize_t)piece->iov_len - done, PIPE_BUF);
+            size = REAL(write)(number, (char *)piece->iov_base + done, (size_t)size);
+            if (size < 0) return total > 0 ? total : -1;
+        }
+    }
+    return total;
+}
+
 EXPORT ssize_t read(int number, void *bytes, size_t count) {
-    struct descriptor *descriptor = descriptor_of(number);
+    struct descriptor *descriptor = examined(number);
+    if (descriptor->kind == PIPE) await_pipe(number, POLLIN);
+    if (fails(number, READ)) return failure(EIO);
     if (descriptor->kind == SOCKET) return socket_read(descriptor->socket, bytes, count);
     if (descriptor->kind != TIMER) return REAL(read)(number, bytes, count);
     if (descriptor->due == 0 || descriptor->due > world->now) return failure(EAGAIN);
@@ -64,16 +93,11 @@ EXPORT ssize_t read(int number, void *bytes, size_t count) {
 }
 
 EXPORT ssize_t writev(int number, const struct iovec *pieces, int count) {
-    struct descriptor *descriptor = descriptor_of(number);
+    struct descriptor *descriptor = examined(number);
     if (descriptor->kind == SOCKET) return socket_write(descriptor->socket, pieces, count);
-    if (descriptor->kind != OTHER) {
-        off_t size = 0;
-        for (int index = 0; index < count; index++) size += (off_t)pieces[index].iov_len;
-        int code = prepare_change(number, lseek(number, 0, SEEK_CUR), size);
-        if (code != 0) return failure(code);
-    }
+    if (descriptor->kind == DISK_FILE) return write_file(number, pieces, count, -1);
     if (descriptor->poller) wake_at(self->machine, descriptor->poller, world->now);
-    return REAL(writev)(number, pieces, count);
+    return descriptor->kind == PIPE ? write_pipe(number, pieces, count) : REAL(writev)(number, pieces, count);
 }
 
 EXPORT ssize_t write(int number, const void *bytes, size_t count) {

@@ -2,6 +2,7 @@
 #include "system.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sched.h>
 #include <signal.h>
 #include <spawn.h>
@@ -10,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -34,7 +37,13 @@ static void sleep_really(instant duration) {
 // Leaves the status of the process for `waitpid`.
 static bool has_ended(pid_t process, int options) {
     siginfo_t information = {0};
-    return waitid(P_PID, (id_t)process, &information, WEXITED | WNOWAIT | options) != 0 || information.si_pid != 0;
+    if (waitid(P_PID, (id_t)process, &information, WEXITED | WNOWAIT | options) == 0) return information.si_pid != 0;
+    // It is the child of another process.
+    int handle = (int)REAL(syscall)(SYS_pidfd_open, process, 0);
+    if (handle < 0) return errno == ESRCH;
+    bool is_ready = poll(&(struct pollfd){handle, POLLIN, 0}, 1, options & WNOHANG ? 0 : -1) > 0;
+    REAL(close)(handle);
+    return is_ready;
 }
 
 static void remove_process(int machine) {
@@ -51,7 +60,7 @@ static void remove_process(int machine) {
 
 // Passes on the turn of a child process that has ended. This thread is not simulated.
 static void *watch_children(void *unused) {
-    const instant interval = 5 * MILLISECOND;
+    const instant interval = 3 * MILLISECOND;
     uint64_t switches = 0;
     for (instant silence = 0;; silence += interval) {
         sleep_really(interval);
@@ -75,7 +84,7 @@ static void *watch_children(void *unused) {
 
 // Ends this process if the first one has ended. This thread is not simulated.
 static void *watch_parent(void *unused) {
-    while (getppid() == world->machines[0].process) sleep_really(200 * MILLISECOND);
+    while (REAL(kill)(world->machines[0].process, 0) == 0) sleep_really(200 * MILLISECOND);
     _exit(1);
     return unused;
 }
@@ -88,6 +97,20 @@ static void map_world(int file) {
 
 // The descriptor of the shared memory in the first process.
 enum { WORLD_FILE = 999 };
+
+// Switches between threads are several times as fast on one processor.
+static void stay_on_one_processor(void) {
+    const char *choice = getenv("SIMULATED_CORE");
+    size_t chosen = (size_t)sched_getcpu();
+    cpu_set_t processors;
+    if (choice && sched_getaffinity(0, sizeof processors, &processors) == 0) {
+        int rest = atoi(choice) % CPU_COUNT(&processors);
+        for (chosen = 0; !CPU_ISSET(chosen, &processors) || rest-- > 0;) chosen++;
+    }
+    CPU_ZERO(&processors);
+    CPU_SET(chosen, &processors);
+    sched_setaffinity(0, sizeof processors, &processors);
+}
 
 static void create_world(uint64_t seed) {
     // Inherited descriptors would change the numbers of the others.
@@ -103,17 +126,17 @@ static void create_world(uint64_t seed) {
     world->now = 1000 * SECOND;
     world->machines[0].process = REAL(getpid)();
     world->running = add_thread(0);
-    // Switches between threads are several times as fast on one processor.
-    cpu_set_t processors;
-    CPU_ZERO(&processors);
-    CPU_SET((size_t)sched_getcpu(), &processors);
-    sched_setaffinity(0, sizeof processors, &processors);
-    setenv("SIMULATED_SEED", "parent", 1);
+    world->steadiness = world->is_alone ? 1 : (uint64_t)1 << 2 * random_below(3);
+    stay_on_one_processor();
+    // The length of a variable has an effect on a run.
+    char first[32];
+    snprintf(first, sizeof first, "of %010d", REAL(getpid)());
+    setenv("SIMULATED_SEED", first, 1);
 }
 
-static void join_world(void) {
+static void join_world(pid_t first) {
     char path[64];
-    snprintf(path, sizeof path, "/proc/%d/fd/%d", getppid(), WORLD_FILE);
+    snprintf(path, sizeof path, "/proc/%d/fd/%d", first, WORLD_FILE);
     int file = REAL(open)(path, O_RDWR);
     map_world(file);
     REAL(close)(file);
@@ -126,21 +149,28 @@ bool is_simulated(void) {
     has_begun = true;
     const char *seed = getenv("SIMULATED_SEED");
     if (!seed) return false;
-    bool is_first = strcmp(seed, "parent") != 0;
-    is_first ? create_world(strtoull(seed, NULL, 10)) : join_world();
+    bool is_first = strncmp(seed, "of ", 3) != 0;
+    is_first ? create_world(strtoull(seed, NULL, 10)) : join_world(atoi(seed + 3));
     pthread_t watcher;
     if (REAL(pthread_create)(&watcher, NULL, is_first ? watch_children : watch_parent, NULL) != 0) {
         stop("cannot start a thread");
     }
-    self = is_first ? world->running : world->starting;
-    if (is_first) return true;
+    // After `exec`, a process still has its turn.
+    self = world->starting ? world->starting : world->running;
+    if (!world->starting) return true;
     __atomic_store_n(&world->starting, NULL, __ATOMIC_RELEASE);
     await_turn();
     return true;
 }
 
+// The parent waits until this process has joined.
+__attribute__((constructor)) static void begin(void) {
+    is_simulated();
+}
+
+// The ID has an effect on a run, but a test may compare it with that of the process that it has started.
 EXPORT pid_t getpid(void) {
-    return is_simulated() ? 100 + self->machine : REAL(getpid)();
+    return is_simulated() && !(world->is_alone && self->machine != 0) ? 100 + self->machine : REAL(getpid)();
 }
 
 // Chooses the machine for the next process that the calling thread starts, and turns it on.
@@ -152,10 +182,18 @@ EXPORT void simulated_use_machine(int machine, const char *disk) {
     for (int other = 0; other < MACHINES; other++) wake_pollers(other);
 }
 
+static int free_machine(void) {
+    for (int machine = 1; machine < MACHINES; machine++) {
+        if (!world->machines[machine].process) return machine;
+    }
+    stop("more than %d processes run", MACHINES);
+}
+
 EXPORT int posix_spawn(
     pid_t *process, const char *path, const posix_spawn_file_actions_t *actions, const posix_spawnattr_t *attributes,
     char *const arguments[], char *const variables[]) {
     if (!is_simulated()) return REAL(posix_spawn)(process, path, actions, attributes, arguments, variables);
+    if (world->is_alone) next_machine = free_machine();
     if (next_machine == 0) stop("call simulated_use_machine() before starting %s", path);
     world->starting = add_thread(next_machine);
     int code = REAL(posix_spawn)(process, path, actions, attributes, arguments, variables);
@@ -167,6 +205,41 @@ EXPORT int posix_spawn(
         sleep_really(MILLISECOND);
     }
     return 0;
+}
+
+// This is for shells, which have no other threads.
+EXPORT pid_t fork(void) {
+    if (!is_simulated()) return REAL(fork)();
+    struct thread *thread = add_thread(free_machine());
+    pid_t process = REAL(fork)();
+    if (process < 0) stop("cannot start a process: %s", strerror(errno));
+    if (process > 0) return world->machines[thread->machine].process = process;
+    // The thread that watches the first process is gone.
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    self = thread;
+    await_turn();
+    return 0;
+}
+
+EXPORT pid_t vfork(void) {
+    return fork();
+}
+
+EXPORT pid_t wait4(pid_t process, int *status, int options, struct rusage *usage) {
+    if (!is_simulated() || options & WNOHANG) return REAL(wait4)(process, status, options, usage);
+    while (true) {
+        pid_t ended = REAL(wait4)(process, status, options | WNOHANG, usage);
+        if (ended != 0) return ended;
+        block(NULL, world->now + MILLISECOND);
+    }
+}
+
+EXPORT pid_t wait3(int *status, int options, struct rusage *usage) {
+    return wait4(-1, status, options, usage);
+}
+
+EXPORT pid_t waitpid(pid_t process, int *status, int options) {
+    return wait4(process, status, options, NULL);
 }
 
 EXPORT int kill(pid_t process, int signal) {
@@ -207,4 +280,10 @@ EXPORT int sigsuspend(const sigset_t *blocked) {
     *signal = 0;
     wake_pollers(self->machine);
     return failure(EINTR);
+}
+
+// Foundation's run loop waits here.
+EXPORT int ppoll(struct pollfd *files, nfds_t count, const struct timespec *limit, const sigset_t *blocked) {
+    if (!is_simulated()) return REAL(ppoll)(files, count, limit, blocked);
+    stop("Foundation's Process cannot run in simulated time; use ChildProcess, or the trait .realTime");
 }

@@ -89,7 +89,7 @@ void wake_at(int machine, const void *key, instant due) {
 
 void preempt(uint64_t count) {
     // The first process looks at the disks of the others, which must not change in the meantime.
-    if ((self->machine == 0 && !world->is_alone) || random_below(count) != 0) return;
+    if ((self->machine == 0 && !world->is_alone) || random_below(count > 2 ? count * world->steadiness : count)) return;
     // Now and then, a thread stays away for long, as on a busy machine.
     instant longest = random_below(200) == 0 ? 30 * MILLISECOND : 100 * MICROSECOND;
     block(NULL, world->now + (instant)random_below((uint64_t)longest));

@@ -59,7 +59,7 @@ static void notify(struct socket *socket, instant due) {
 
 static struct socket *listener_at(int machine, const struct sockaddr_in *address) {
     for (struct socket *socket = world->sockets; socket < world->sockets + world->socket_count; socket++) {
-        if (socket->state != LISTENING || socket->machine != machine) continue;
+        if (socket->state != LISTENING || (socket->machine != machine && !world->is_alone)) continue;
         in_addr_t own = socket->local.sin_addr.s_addr, other = address->sin_addr.s_addr;
         bool has_host = own == other || own == INADDR_ANY || other == INADDR_ANY;
         if (has_host && socket->local.sin_port == address->sin_port) return socket;
@@ -84,7 +84,7 @@ static void finish_connecting(struct socket *socket) {
         socket->is_reset = true;
         return;
     }
-    struct socket *peer = socket->peer = add_socket(machine);
+    struct socket *peer = socket->peer = add_socket(listener->machine);
     peer->state = UNACCEPTED;
     peer->peer = socket;
     peer->listener = listener;

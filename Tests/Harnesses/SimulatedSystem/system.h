@@ -1,6 +1,7 @@
 // A library that runs unchanged programs in simulated time. It replaces the clocks, the randomness, the scheduling of
 // threads, TCP, and the syncs of files in glibc. Preload it with `SIMULATED_SEED=N`; child processes take part too.
-// With `SIMULATED_ALONE=yes`, the first process runs all nodes itself, and can start no other.
+// With `SIMULATED_ALONE=yes`, all processes share the loopback addresses, have no simulated disks, and can start
+// others. `SIMULATED_CORE=N` selects a processor among those that the first process may use.
 //
 // Only one thread of all these processes runs at a time, so the state below needs no locks, and the seed decides all.
 #pragma once
@@ -8,6 +9,7 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
+#include <limits.h>
 #include <netinet/in.h>
 #include <pthread.h>
 #include <stdbool.h>
@@ -26,7 +28,8 @@
         real_function;                                                                                                 \
     })
 
-enum { MACHINES = 10, THREADS = 1024, SOCKETS = 2048, DESCRIPTORS = 4096, WINDOW = 128 << 10, SEGMENTS = 64 };
+enum { MACHINES = 32, THREADS = 1024, SOCKETS = 2048, DESCRIPTORS = 4096, WINDOW = 128 << 10, SEGMENTS = 64 };
+enum { MOVES = 256 };
 
 // A time or a duration in nanoseconds.
 typedef int64_t instant;
@@ -34,6 +37,23 @@ typedef int64_t instant;
 #define MILLISECOND (1000 * MICROSECOND)
 #define SECOND (1000 * MILLISECOND)
 #define NEVER INT64_MAX
+
+// A name in the directory with this inode, or nothing if that is 0.
+struct place {
+    ino_t directory;
+    char name[NAME_MAX + 1];
+};
+
+// A file that was created, renamed, or removed.
+struct move {
+    uint64_t number;
+    instant time;
+    struct place from, to;
+    bool is_durable;
+};
+
+// The calls of a disk that can fail.
+enum call { READ, WRITE, SYNC, CALLS };
 
 // A machine runs one process at a time. Machine 0 runs the first process, and machine N has the address 127.0.0.N.
 struct machine {
@@ -48,6 +68,14 @@ struct machine {
     int64_t capacity;
     // The longest time that a sync takes, and the time before which none ends.
     instant sync_time, hangs_until;
+    // One in so many calls of each kind fails, or none if it is 0.
+    int failure_rates[CALLS];
+    // The numbers of calls that have failed.
+    int failures[CALLS];
+    // The changes of names that are not durable, and the number for the next one.
+    struct move moves[MOVES];
+    int move_count;
+    uint64_t next_move;
     // The number of renamed and removed files until the process pauses, or 0.
     int names_until_pause;
     // How far the monotonic clocks were ahead at the time 0, and how many microseconds they gain in a second.
@@ -104,8 +132,10 @@ struct world {
     instant now;
     uint64_t random, switches, digest;
     struct thread *running;
-    // Whether machine 0 is the only one. It then has all loopback addresses.
+    // Whether the machines are only the processes of one host.
     bool is_alone;
+    // The factor by which threads lose their turn less often than usual.
+    uint64_t steadiness;
     // A thread that has passed on its turn, but may not have ended yet.
     pid_t ending_process, ending_thread;
     // The first thread of the process that is starting.
@@ -121,7 +151,7 @@ struct world {
 
 // The meaning of a file descriptor in this process.
 struct descriptor {
-    enum { UNKNOWN, OTHER, DISK_FILE, SOCKET, TIMER } kind;
+    enum { UNKNOWN, OTHER, DISK_FILE, PIPE, SOCKET, TIMER } kind;
     struct socket *socket;
     // When a timer expires, or 0.
     instant due;
@@ -136,6 +166,10 @@ extern struct descriptor descriptors[DESCRIPTORS];
 
 static inline instant earlier(instant one, instant other) {
     return one < other ? one : other;
+}
+
+static inline struct machine *own_machine(void) {
+    return &world->machines[self->machine];
 }
 
 static inline int failure(int code) {
@@ -191,5 +225,21 @@ void socket_close(struct socket *socket);
 
 // MARK: files.c
 
-// Prepares a write to a file. Returns 0 or the code of an error.
-int prepare_change(int number, off_t offset, off_t count);
+// Returns the rest of a path on this machine's disk, or NULL if it lies elsewhere.
+const char *on_disk(const char *path);
+const char *path_of(int number, char path[PATH_MAX]);
+// Finds out what a real descriptor is, if that is unknown.
+struct descriptor *examined(int number);
+// Ends the simulation if the path is in a data directory whose lock this process has given up.
+void check_lock(const char *path);
+// Returns whether a call for a descriptor must fail.
+bool fails(int number, enum call call);
+// Writes to a file of the disk, at its position if `offset` is negative.
+ssize_t write_file(int number, const struct iovec *pieces, int count, off_t offset);
+
+// MARK: names.c
+
+// Returns the whole path of a name in a directory, or NULL if it is not on this machine's disk.
+const char *disk_path(int directory, const char *name, char path[PATH_MAX]);
+void record_creation(const char *path);
+void sync_names(ino_t directory);

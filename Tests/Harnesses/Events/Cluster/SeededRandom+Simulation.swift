@@ -1,9 +1,6 @@
 import TestSupport
 
 extension SeededRandom {
-    /// Returns a random element.
-    mutating func pick<Element>(_ elements: [Element]) -> Element { elements[self.below(elements.count)] }
-
     /// Returns a random time in a range.
     mutating func time(in range: ClosedRange<VirtualTime>) -> VirtualTime {
         VirtualTime(

@@ -9,15 +9,7 @@ struct Cluster: Sendable {
         let name: String
         let address: DqliteAddress
         let dataDirectory: String
-        let log: String
         let process: ChildProcess
-
-        var output: String { (try? String(contentsOfFile: self.log, encoding: .utf8)) ?? "" }
-
-        func failure(_ what: String) -> Failure {
-            let lines = self.output.split(separator: "\n").suffix(10).joined(separator: "\n")
-            return Failure("\(self.name) \(what); its last output:\n\(lines)")
-        }
     }
 
     let program: String
@@ -46,20 +38,18 @@ struct Cluster: Sendable {
     ) async throws {
         var cluster = Cluster(program: program, directory: directory, maximumLogSize: smallBounds ? 128 << 20 : 1 << 30)
         defer { for node in cluster.nodes { node.process.signal(SIGKILL) } }
-        let addresses = (0..<3).map { _ in DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned()) }
-        for (index, address) in addresses.enumerated() {
-            let data = "\(directory)/node-\(index + 1)"
-            let arguments = [
-                "node", "--id", "\(index + 1)", "--address", "\(address)", "--data-dir", data,
-                "--members", addresses.map(\.description).joined(separator: ","),
+        let ports = (0..<3).map { _ in LoopbackPort.unassigned() }
+        for (id, port) in zip(1..., ports) {
+            let (name, data) = ("node \(id)", "\(directory)/node-\(id)")
+            let backups = [
                 "--backup-dir", cluster.backupDirectory, "--backup-interval", "20s", "--backup-count", "2",
                 "--backup-to", cluster.continuousBackup, "--backup-retention", "\(Self.retention)s",
             ]
-            let log = data + ".log"
-            let command = smallBounds ? [Self.fewHeaps, program] + arguments + Self.smallBounds : [program] + arguments
-            let process = try ChildProcess("/usr/bin/env", command, output: log)
+            let node = [program] + ChildProcess.nodeArguments(id: id, port: port, members: ports, in: data) + backups
+            let command = smallBounds ? [Self.fewHeaps] + node + Self.smallBounds : node
+            let process = try ChildProcess(["/usr/bin/env"] + command, named: name, log: data + ".log")
             cluster.nodes.append(
-                Node(name: "node \(index + 1)", address: address, dataDirectory: data, log: log, process: process))
+                Node(name: name, address: .hostname("127.0.0.1", port: port), dataDirectory: data, process: process))
         }
         try await body(cluster)
     }
@@ -67,7 +57,9 @@ struct Cluster: Sendable {
     /// Throws if a node has exited.
     func checkIsRunning() throws {
         for node in self.nodes {
-            if let status = node.process.status { throw node.failure("has exited with \(exitDescription(status))") }
+            if let status = node.process.status {
+                throw node.process.failure("has exited with \(exitDescription(status))")
+            }
         }
     }
 
@@ -82,13 +74,11 @@ struct Cluster: Sendable {
     /// Stops the nodes. Throws if one does not stop cleanly, or has ever reported damage.
     func stop() async throws {
         try self.checkIsRunning()
-        for node in self.nodes { node.process.signal(SIGTERM) }
+        try await withThrowingDiscardingTaskGroup { group in
+            for node in self.nodes { group.addTask { try await node.process.stop(within: Tally.timeout) } }
+        }
         for node in self.nodes {
-            let status = await node.process.waitForExit(timeout: Tally.timeout)
-            guard status == 0 else {
-                throw node.failure("did not stop cleanly (\(status.map(exitDescription) ?? "it still runs"))")
-            }
-            if let alarm = DamageAlarms.lines(in: node.output).first {
+            if let alarm = DamageAlarms.lines(in: node.process.errors).first {
                 throw Failure("\(node.name) has reported damage: \(alarm)")
             }
         }

@@ -59,14 +59,10 @@ struct Copies {
     func checkContinuousBackup() async throws {
         let cluster = self.run.cluster
         func restore(_ arguments: [String]) async throws -> String {
-            let output = cluster.directory + "/restore.log"
-            try? FileManager.default.removeItem(atPath: output)
-            let process = try ChildProcess(
-                cluster.program, ["restore", "--from", cluster.continuousBackup] + arguments, output: output)
-            let status = await process.waitForExit(timeout: .seconds(600))
-            let text = try String(contentsOfFile: output, encoding: .utf8)
-            guard status == 0 else { throw Failure("the continuous backup cannot be restored: \(text)") }
-            return text
+            let command = [cluster.program, "restore", "--from", cluster.continuousBackup] + arguments
+            let process = try ChildProcess(command)
+            guard await process.waitForExit(timeout: .seconds(600)) == 0 else { throw process.failure("has failed") }
+            return process.output + process.errors
         }
         _ = try await restore([SoakRun.database, self.path])
         try await self.checkMain(in: self.path, "the newest moment", from: self.run.tally.steps, inFlight: 0)

@@ -37,7 +37,7 @@ struct Soak: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let program = self.program ?? ServerProcess.binaries.appending(path: "dqlite").path(percentEncoded: false)
+        let program = self.program ?? ChildProcess.program("dqlite")
         let directory = FileManager.default.temporaryDirectory.appending(path: "soak-\(UUID().uuidString)")
             .path(percentEncoded: false)
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)

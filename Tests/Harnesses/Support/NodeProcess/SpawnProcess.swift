@@ -24,10 +24,12 @@ public struct SpawnError: Error, CustomStringConvertible {
 
 /// Starts a program with default signal handling. The caller must call `waitpid` to collect its exit status.
 ///
+/// - Parameter environment: All variables, or `nil` for those of this process.
 /// - Parameter openFiles: Sets up the program's file descriptors.
 /// - Returns: The process ID.
 public func spawnProcess(
-    _ executable: String, _ arguments: [String], openFiles: (inout SpawnFileActions) -> Void
+    _ executable: String, _ arguments: [String], environment: [String: String]? = nil,
+    openFiles: (inout SpawnFileActions) -> Void
 ) throws(SpawnError) -> pid_t {
     #if canImport(Darwin)
         var (actions, attributes): (SpawnFileActions, posix_spawnattr_t?) = (nil, nil)
@@ -47,9 +49,14 @@ public func spawnProcess(
     posix_spawnattr_setsigmask(&attributes, &signals)
     posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK))
     var words: [UnsafeMutablePointer<CChar>?] = ([executable] + arguments).map { strdup($0) } + [nil]
-    defer { for word in words { free(word) } }
+    let lines: [String] = (environment ?? [:]).map { "\($0)=\($1)" }.sorted()
+    var variables: [UnsafeMutablePointer<CChar>?] = lines.map { strdup($0) } + [nil]
+    defer { for word in words + variables { free(word) } }
     var id: pid_t = 0
-    let code = posix_spawn(&id, executable, &actions, &attributes, &words, environ)
+    let code = variables.withUnsafeMutableBufferPointer { variables in
+        posix_spawn(
+            &id, executable, &actions, &attributes, &words, environment == nil ? environ : variables.baseAddress)
+    }
     guard code == 0 else { throw SpawnError(executable: executable, code: code) }
     return id
 }

@@ -1,4 +1,4 @@
-/// A fault that affects nodes or the connections between them.
+/// A fault that affects nodes or the connections between them, in real or in simulated processes.
 package enum Fault: Hashable, Sendable, CustomStringConvertible {
     /// Kills nodes, and restarts them after some time.
     case kill(Target, down: Duration)
@@ -23,6 +23,28 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
     /// Damages the files of a node.
     case damage(Target, Damage)
 
+    // Only the simulated system has the rest.
+
+    /// Turns machines off, so that they lose what they have not synced.
+    case powerFailure(Target, down: Duration)
+    /// Ends a process at the given number of moments before or after it renames or removes a file.
+    case ambush(Target, moment: Int, losesPower: Bool)
+    case slowDisk(Target, lasting: Duration)
+    case hangingDisk(Target, lasting: Duration)
+    /// Lets some writes fail, or store only a part.
+    case failingWrites(Target, oneIn: Int, lasting: Duration)
+    /// Lets some syncs fail. Later ones do not store what these have missed.
+    case failingSyncs(Target, oneIn: Int, lasting: Duration)
+    case failingReads(Target, oneIn: Int, lasting: Duration)
+    /// Damages databases on several nodes.
+    case spreadDamage
+    /// Lets a node join the cluster, or removes one.
+    case membership
+    /// Lets the time of day jump.
+    case clock(Target, aheadBy: Duration)
+    /// Makes the storage of the backup slow or full, or leaves the nodes no space for a round.
+    case storage(lasting: Duration)
+
     /// The nodes that a fault affects.
     package enum Target: Hashable, Sendable, CustomStringConvertible {
         /// The leader at the start of the fault.
@@ -45,6 +67,11 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
     /// The kinds of faults, which can be selected on the command line.
     package enum Kind: String, Hashable, Sendable, CaseIterable {
         case kill, stop, restart, transfer, partition, flap, delay, lag, disk, wipe, damage
+        case powerFailure, ambush, slowDisk, hangingDisk, failingWrites, failingSyncs, failingReads, spreadDamage
+        case membership, clock, storage
+
+        /// The kinds that need no simulated system.
+        package static let real = Array(Self.allCases.prefix { $0 != .powerFailure })
     }
 
     package var kind: Kind {
@@ -60,6 +87,17 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
         case .disk: .disk
         case .wipe: .wipe
         case .damage: .damage
+        case .powerFailure: .powerFailure
+        case .ambush: .ambush
+        case .slowDisk: .slowDisk
+        case .hangingDisk: .hangingDisk
+        case .failingWrites: .failingWrites
+        case .failingSyncs: .failingSyncs
+        case .failingReads: .failingReads
+        case .spreadDamage: .spreadDamage
+        case .membership: .membership
+        case .clock: .clock
+        case .storage: .storage
         }
     }
 
@@ -76,6 +114,18 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
         case .wipe(let target, let down): "replace the disk of \(target), down for \(down.text)"
         case .damage(let target, let damage): "damage \(target): \(damage)"
         case .disk(let target, let lasting): "fill the disk of \(target) for \(lasting.text)"
+        case .powerFailure(let target, let down): "turn off \(target) for \(down.text)"
+        case .ambush(let target, let moment, let losesPower):
+            "\(losesPower ? "turn off" : "kill") \(target) at moment \(moment) of changing names"
+        case .slowDisk(let target, let lasting): "slow down the disk of \(target) for \(lasting.text)"
+        case .hangingDisk(let target, let lasting): "let the disk of \(target) hang for \(lasting.text)"
+        case .failingWrites(let target, let count, let lasting), .failingSyncs(let target, let count, let lasting),
+            .failingReads(let target, let count, let lasting):
+            "\(self.kind) of \(target), one in \(count) for \(lasting.text)"
+        case .spreadDamage: "damage several nodes"
+        case .membership: "change the members"
+        case .clock(let target, let offset): "set the time of day of \(target) \(offset.components.seconds) s ahead"
+        case .storage(let lasting): "disturb the backup for \(lasting.text)"
         }
     }
 }

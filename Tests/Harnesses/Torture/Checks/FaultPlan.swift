@@ -13,17 +13,21 @@ package struct FaultPlan: Sendable {
     private let damages: [Damage]
     /// The damages that must occur before any of them is repeated.
     private var remainingDamages: [Damage] = []
+    private let longest: Duration?
     private var random: SeededRandom
 
-    package init(seed: UInt64, nodes: Int, kinds: Set<Fault.Kind>, ways: Set<Damage.Way> = Set(Damage.Way.allCases)) {
+    /// - Parameter longest: The limit for the length of a fault, or `nil` for the lengths that suit real time.
+    package init(
+        seed: UInt64, nodes: Int, kinds: Set<Fault.Kind>, damages: [Damage] = Damage.all, longest: Duration? = nil
+    ) {
         // In a cluster with a single node, use only these faults.
         let alone: Set<Fault.Kind> = [.kill, .stop, .restart, .disk]
         // One of two nodes is no minority.
         let kinds = nodes > 2 ? kinds : kinds.subtracting([.damage])
         let possible = Fault.Kind.allCases.filter { kinds.contains($0) && (nodes > 1 || alone.contains($0)) }
         // Damage has many forms, so choose it more often.
-        self.kinds = possible.flatMap { Array(repeating: $0, count: $0 == .damage ? 5 : 1) }
-        self.damages = Damage.all.filter { ways.contains($0.way) }
+        self.kinds = possible.flatMap { Array(repeating: $0, count: $0 == .damage ? min(5, 1 + damages.count / 4) : 1) }
+        (self.damages, self.longest) = (damages, longest)
         self.nodes = nodes
         self.random = SeededRandom(seed: seed)
     }
@@ -58,24 +62,45 @@ package struct FaultPlan: Sendable {
         return damage
     }
 
-    private mutating func fault() -> Fault {
-        let lasting = Duration.milliseconds(100 + self.random.below(4900))
-        switch self.kinds[self.random.below(self.kinds.count)] {
-        case .kill: return .kill(self.target(many: true), down: .milliseconds(self.random.below(2000)))
-        case .stop: return .stop(self.target(many: false), lasting: lasting)
-        case .restart: return .restart(self.target(many: true))
+    /// Returns a time between two numbers of milliseconds, unless the plan has its own limit.
+    private mutating func time(_ usual: Range<Int>) -> Duration {
+        self.longest.map { self.random.duration(upTo: $0) } ?? .milliseconds(Int.random(in: usual, using: &self.random))
+    }
+
+    /// Returns one fault. The plan must have a kind that can occur.
+    package mutating func fault() -> Fault {
+        let (lasting, one, many) = (self.time(100..<5000), self.target(many: false), self.target(many: true))
+        // Errors that last only for a moment would rarely meet a call.
+        let (rarity, faulty) = (self.random.pick([1, 4, 30]), lasting + .milliseconds(500))
+        switch self.random.pick(self.kinds) {
+        case .kill: return .kill(many, down: self.time(0..<2000))
+        case .stop: return .stop(self.longest == nil ? one : many, lasting: lasting)
+        case .restart: return .restart(many)
         case .transfer: return .transfer
         case .partition: return .partition(self.partition(), lasting: lasting)
         case .flap:
             return .flap(self.partition(), every: .milliseconds(50 + self.random.below(500)), lasting: lasting)
-        case .delay:
-            return .delay(self.target(many: true), by: .milliseconds(1 + self.random.below(150)), lasting: lasting)
-        case .lag: return .lag(self.target(many: false), Lag(using: &self.random))
-        case .wipe: return .wipe(self.target(many: false), down: .milliseconds(self.random.below(3000)))
-        case .damage: return .damage(self.target(many: false), self.damage())
-        case .disk:
-            // Keep the disk full long enough that the log needs another segment.
-            return .disk(self.target(many: true), lasting: .milliseconds(2000 + self.random.below(12000)))
+        case .delay: return .delay(many, by: min(self.time(1..<151), .seconds(2)), lasting: lasting)
+        case .lag: return .lag(self.random.once(in: 2) ? .leader : one, Lag(using: &self.random))
+        case .wipe: return .wipe(one, down: self.time(0..<3000))
+        case .damage: return .damage(one, self.damage())
+        // Keep the disk full long enough that the log needs another segment.
+        case .disk: return .disk(many, lasting: self.time(2000..<14000))
+        case .powerFailure: return .powerFailure(many, down: lasting)
+        case .ambush:
+            let moment = 1 + self.random.below(self.random.pick([4, 30]))
+            return .ambush(one, moment: moment, losesPower: self.random.once(in: 2))
+        case .slowDisk: return .slowDisk(many, lasting: lasting)
+        case .hangingDisk: return .hangingDisk(many, lasting: lasting)
+        case .failingWrites: return .failingWrites(many, oneIn: rarity, lasting: faulty)
+        case .failingSyncs: return .failingSyncs(many, oneIn: rarity, lasting: faulty)
+        case .failingReads: return .failingReads(one, oneIn: rarity, lasting: faulty)
+        case .spreadDamage: return .spreadDamage
+        case .membership: return .membership
+        case .clock:
+            let seconds = self.random.pick([0, 3, 600, 7200, 31_536_000]) * self.random.pick([-1, 1])
+            return .clock(many, aheadBy: .seconds(seconds))
+        case .storage: return .storage(lasting: lasting)
         }
     }
 

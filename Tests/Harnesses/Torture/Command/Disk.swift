@@ -20,13 +20,13 @@ struct Disk: Sendable {
     static func mount(at path: String, scratch: String) async -> Disk? {
         guard
             let process = try? ChildProcess(
-                "/usr/bin/mount", ["-t", "tmpfs", "-o", "size=1g", "tmpfs", path], output: scratch)
+                ["/usr/bin/mount", "-t", "tmpfs", "-o", "size=1g", "tmpfs", path], log: scratch)
         else { return nil }
         return await process.waitForExit(timeout: .seconds(10)) == 0 ? Disk(path: path) : nil
     }
 
     func unmount(scratch: String) async {
-        guard let process = try? ChildProcess("/usr/bin/umount", [self.path], output: scratch) else { return }
+        guard let process = try? ChildProcess(["/usr/bin/umount", self.path], log: scratch) else { return }
         _ = await process.waitForExit(timeout: .seconds(10))
     }
 

@@ -3,14 +3,6 @@ import NodeProcess
 import Synchronization
 import TortureChecks
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
-
 /// Injects the planned faults, and restarts nodes after them.
 final class FaultInjector: Sendable {
     private struct State {
@@ -142,14 +134,10 @@ final class FaultInjector: Sendable {
                     for index in nodes(target) { group.addTask { await self.stop(index) } }
                 }
             }
-        case .stop(let target, let lasting):
-            self.run.faultEnd = now + lasting
-            var processes: [ChildProcess] = []
-            for index in nodes(target) {
-                if let process = await self.nodes[index].suspend() { processes.append(process) }
+        case .stop, .partition, .flap, .delay, .lag:
+            await self.routes.inject(fault, among: Array(self.nodes.indices), leader: leader, run: self.run) {
+                await self.nodes[$0].suspend()
             }
-            await pause(lasting)
-            for process in processes { process.signal(SIGCONT) }
         case .transfer:
             let voters = self.nodes.indices.filter { $0 != leader }.map { UInt64($0 + 1) }
             let target = voters.isEmpty || now.components.seconds.isMultiple(of: 2) ? nil : voters[0]
@@ -158,29 +146,6 @@ final class FaultInjector: Sendable {
             } catch {
                 self.run.countError(error)
             }
-        case .partition(let partition, let lasting):
-            let number = self.routes.cut(
-                partition.routes(nodes: self.nodes.count, leader: leader), partition.effect)
-            await pause(lasting)
-            self.routes.heal(number)
-        case .flap(let partition, let every, let lasting):
-            let routes = partition.routes(nodes: self.nodes.count, leader: leader)
-            let end = now + lasting
-            while self.run.clock.now < end, !Task.isCancelled {
-                let number = self.routes.cut(routes, partition.effect)
-                await pause(every)
-                self.routes.heal(number)
-                await pause(every)
-            }
-        case .delay(let target, let by, let lasting):
-            let slow = Set(nodes(target))
-            let endpoints = self.nodes.indices.map { Route.Endpoint.node($0) } + [.clients]
-            let routes = endpoints.flatMap { from in endpoints.map { Route(from: from, to: $0) } }
-                .filter { route in slow.contains { route.from == .node($0) || route.to == .node($0) } }
-            let number = self.routes.delay(Set(routes), by: by)
-            await pause(lasting)
-            self.routes.heal(number)
-        case .lag(let target, let lag): await self.inject(lag, at: nodes(target)[0])
         case .wipe(let target, let down):
             // Wipe a node only while all nodes are voters. If a second node lost its disk before the first one had
             // caught up, acknowledged writes could be lost.
@@ -199,21 +164,8 @@ final class FaultInjector: Sendable {
             for index in nodes(target) { await self.nodes[index].fillDisk() }
             await pause(lasting)
             for index in nodes(target) { await self.nodes[index].emptyDisk() }
+        default: preconditionFailure("only the simulated system can \(fault)")
         }
-    }
-
-    private func inject(_ lag: Lag, at index: Int) async {
-        let end = self.run.clock.now + lag.lasting
-        self.run.faultEnd = end
-        let routes = Partition(lag.isInward ? .deaf : .mute, .node(index), .held)
-            .routes(nodes: self.nodes.count, leader: nil)
-        let number = lag.delay.map { self.routes.delay(routes, by: $0) } ?? self.routes.cut(routes, .held)
-        await pause(lag.suspension ?? .zero)
-        let process = lag.suspension == nil ? nil : await self.nodes[index].suspend()
-        await pause(end - self.run.clock.now)
-        process?.signal(SIGCONT)
-        await pause(.milliseconds(10))
-        self.routes.heal(number)
     }
 
     /// Whether all nodes have their data.

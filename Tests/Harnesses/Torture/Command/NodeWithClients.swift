@@ -42,6 +42,8 @@ struct NodeWithClients: AsyncParsableCommand {
         /// The path of the node's settings file.
         var file: String
         var pace: Int
+        /// The databases of the workloads that run.
+        var databases: [String]
         var logSize: Int
         /// The newest version of a cluster that the node supports, unless it is that of this program.
         var version: UInt8?
@@ -88,11 +90,12 @@ struct NodeWithClients: AsyncParsableCommand {
         var databases = [first] + workloads.dropFirst().map { DqliteDatabase($0.database, on: first) }
         var clients: [Client] = []
         for (workload, database) in zip(workloads, databases) {
-            for _ in 0..<(settings.simulation == nil ? Self.clients : 1) {
+            for _ in 0..<(settings.simulation.map { $0.databases.count { $0 == workload.database } } ?? Self.clients) {
                 let client = WorkloadClient(number: process << 8 + clients.count, client: database.client)
                 clients.append { await client.run(workload, seed: settings.seed, run: run) }
             }
         }
+        if settings.simulation != nil { clients = [Self.untilEndOfWrites(clients, settings, run)] }
         if settings.checksReads == true {
             let database = DqliteDatabase(ReadClient.database, on: first)
             let client = try ReadClient(
@@ -104,6 +107,21 @@ struct NodeWithClients: AsyncParsableCommand {
             }
         }
         return (databases, clients)
+    }
+
+    /// Runs clients until the run ends its writes, and then tells it that their journals are complete.
+    private static func untilEndOfWrites(_ clients: [Client], _ settings: Settings, _ run: RunState) -> Client {
+        {
+            let files = ReadFiles(journal: settings.journal)
+            await withDiscardingTaskGroup { group in
+                if access(files.endOfWrites, F_OK) != 0 { for client in clients { group.addTask { await client() } } }
+                while !run.isOver, access(files.endOfWrites, F_OK) != 0 { await pause(.milliseconds(250)) }
+                run.isOver = true
+            }
+            try? Data().write(to: URL(filePath: files.complete))
+            // A service that returns would end the node.
+            try? await gracefulShutdown()
+        }
     }
 
     private static func counter(

@@ -16,7 +16,7 @@ struct Programs: Hashable, Sendable {
     }
 
     /// The programs that were built together with this one.
-    static let current = Programs(folder: ServerProcess.binaries)
+    static let current = Programs(folder: ChildProcess.binaries)
 
     let folder: URL
 
@@ -25,15 +25,13 @@ struct Programs: Hashable, Sendable {
 
     /// Runs `dqlite` until it exits. Kills it after a minute, or if the task is canceled or `isDone` returns `true`.
     func run(_ arguments: [String], until isDone: () async -> Bool = { false }) async throws -> Exit {
-        let file = FileManager.default.temporaryDirectory.appending(path: "torture-\(UUID().uuidString).txt")
-        defer { try? FileManager.default.removeItem(at: file) }
-        let process = try ChildProcess(self.dqlite, arguments, output: file.path(percentEncoded: false))
+        let process = try ChildProcess([self.dqlite] + arguments)
         let deadline = ContinuousClock.now + .seconds(60)
         while await process.waitForExit(timeout: .milliseconds(100)) == nil {
-            if await isDone() || ContinuousClock.now > deadline || Task.isCancelled { await process.kill() }
+            if await isDone() || ContinuousClock.now > deadline || Task.isCancelled { process.kill() }
         }
         return Exit(
             code: process.status.flatMap { $0 & 0x7f == 0 ? $0 >> 8 & 0xff : nil },
-            output: String(decoding: try Data(contentsOf: file), as: UTF8.self))
+            output: process.errors + process.output)
     }
 }

@@ -177,6 +177,8 @@ struct ReadFiles: Hashable, Sendable {
     var results: String { self.journal + "results" }
     /// A file that tells all processes to stop writing.
     var endOfWrites: String { self.shared("end-of-writes") }
+    /// A file with which a simulated process says that its workloads have ended.
+    var complete: String { self.journal + "complete" }
 
     /// Returns the path of a link to the calls of a copy's latest process.
     func latestCalls(of copy: Int) -> String { self.shared("calls.\(copy + 1)") }

@@ -43,6 +43,14 @@ final class RunState: Sendable {
         set { self.state.withLock { $0.isOver = newValue } }
     }
 
+    /// Sleeps for a duration, or until the run is over.
+    func rest(_ duration: Duration) async throws {
+        let end = self.clock.now + duration
+        repeat {
+            try await Task.sleep(for: min(end - self.clock.now, .milliseconds(500)))
+        } while !self.isOver && self.clock.now < end
+    }
+
     /// The planned end of the latest fault that can leave a replaced leader behind.
     var faultEnd: Duration {
         get { self.state.withLock { $0.faultEnd } }
@@ -60,8 +68,15 @@ final class RunState: Sendable {
 
     /// Counts a failed call by its error.
     func countError(_ error: any Error) {
+        self.checkForUnverifiedPage(error)
         let name = Self.name(error)
         self.state.withLock { $0.errors[name, default: 0] += 1 }
+    }
+
+    /// A node names the damage that it finds. SQLite finds some only if a wrong page has reached it (rule 44).
+    func checkForUnverifiedPage(_ error: any Error) {
+        guard (error as? DqliteError)?.server?.message == "database disk image is malformed" else { return }
+        self.report(Violation(.divergence, "SQLite has found a malformed page"))
     }
 
     func countBackup() { self.state.withLock { $0.backups += 1 } }

@@ -27,7 +27,7 @@ struct Torture: AsyncParsableCommand {
     @Option(
         help: "The kinds of faults, separated by commas, or `none`. The default is \(Self.kindNames).",
         transform: { $0 == "none" ? [] : try Self.list($0, of: "kind") as Set<Fault.Kind> })
-    var faults = Set(Fault.Kind.allCases)
+    var faults = Set(Fault.Kind.real)
     @Option(
         help: "The ways to damage files, separated by commas. The default is \(Self.names(Damage.Way.allCases)).",
         transform: { try Self.list($0, of: "way") as Set<Damage.Way> })
@@ -56,7 +56,7 @@ struct Torture: AsyncParsableCommand {
     var upgradeFrom: Programs?
     @Option(help: "The version of the clusters that these programs create.") var releasedVersion = 0
 
-    private static var kindNames: String { Self.names(Fault.Kind.allCases) }
+    private static var kindNames: String { Self.names(Fault.Kind.real) }
 
     private static func names(_ values: [some RawRepresentable<String>]) -> String {
         values.map(\.rawValue).joined(separator: ",")
@@ -65,6 +65,9 @@ struct Torture: AsyncParsableCommand {
     func validate() throws {
         guard self.minutes > 0 else { throw ValidationError("--minutes must be greater than 0") }
         guard (1...9).contains(self.nodes) else { throw ValidationError("--nodes must be between 1 and 9") }
+        guard self.faults.isSubset(of: Fault.Kind.real) else {
+            throw ValidationError("real processes have only these faults: \(Self.kindNames)")
+        }
         guard self.clients >= 1 else { throw ValidationError("--clients must be at least 1") }
         guard self.upgradeFrom == nil || self.nodes == UpgradePlan.nodes else {
             throw ValidationError("--upgrade-from needs \(UpgradePlan.nodes) nodes")
@@ -89,7 +92,7 @@ struct Torture: AsyncParsableCommand {
             return "VERSIONS=\(self.releasedVersion) scripts/test-upgrade --seed \(self.seed) --clients \(self.clients)"
         }
         if self.plantDefect { return "scripts/torture --defect --seed \(self.seed)" }
-        let names = Self.names(Fault.Kind.allCases.filter(self.faults.contains))
+        let names = Self.names(Fault.Kind.real.filter(self.faults.contains))
         let ways = Damage.Way.allCases.filter(self.damage.contains)
         return "scripts/torture --minutes \(self.minutes) --seed \(self.seed) --nodes \(self.nodes) "
             + "--clients \(self.clients) --faults \(names.isEmpty ? "none" : names)"

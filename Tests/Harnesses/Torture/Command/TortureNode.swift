@@ -94,13 +94,10 @@ actor TortureNode {
 
     /// Returns the arguments of a node without clients in its process.
     func arguments(dataDirectory: String) -> [String] {
-        [
-            "node", "--id", "\(self.number + 1)", "--address", "127.0.0.1:\(self.port)",
-            "--advertise", self.address, "--data-dir", dataDirectory,
+        ChildProcess.nodeArguments(id: self.number + 1, port: self.port, members: self.members, in: dataDirectory)
+            + ["--advertise", self.address, "--log-level", self.logLevel]
             // Use small segments, because a node notices a full disk only when it creates a segment.
-            "--maximum-log-size", "256MiB", "--log-segment-size", "1MiB",
-            "--members", self.members.map { "127.0.0.1:\($0)" }.joined(separator: ","), "--log-level", self.logLevel,
-        ]
+            + ["--maximum-log-size", "256MiB", "--log-segment-size", "1MiB"]
     }
 
     /// Starts a process, with clients at every second start.
@@ -111,7 +108,7 @@ actor TortureNode {
         defer { self.isRestored = false }
         guard self.mayHaveClients, hasClients, !self.isRestored else {
             let arguments = self.arguments(dataDirectory: self.dataDirectory) + (self.isRestored ? ["--restored"] : [])
-            return try ChildProcess(self.programs.dqlite, arguments, output: self.log)
+            return try ChildProcess([self.programs.dqlite] + arguments, named: self.name, log: self.log)
         }
         let journal = "\(self.directory).\(self.starts)."
         let settings = NodeWithClients.Settings(
@@ -119,7 +116,8 @@ actor TortureNode {
             dataDirectory: self.dataDirectory, journal: journal, began: self.began, seed: self.seed,
             logLevel: self.logLevel, runsCounter: self.runsCounter, checksReads: self.checksReads)
         let json = String(decoding: try JSONEncoder().encode(settings), as: UTF8.self)
-        let process = try ChildProcess(self.programs.torture, ["node-with-clients", json], output: self.log)
+        let process = try ChildProcess(
+            [self.programs.torture, "node-with-clients", json], named: self.name, log: self.log)
         self.journals.append(journal)
         return process
     }
@@ -150,39 +148,19 @@ actor TortureNode {
     /// Starts the node unless it is running, and waits until it is ready.
     func start() async throws {
         guard self.process == nil else { return }
-        let before = self.logText.count
         let process = try self.startProcess()
         self.process = process
-        let deadline = ContinuousClock.now + .seconds(90)
-        while self.process === process {
-            if self.logText.dropFirst(before).contains("READY ") { return }
-            if let status = process.status {
-                self.process = nil
-                // With a full disk, the node may be unable to start.
-                if self.isDiskFull { return }
-                throw Failure(
-                    description:
-                        "\(self.name) did not start (\(exitDescription(status))); its last output:\n\(self.lastOutput)")
-            }
-            if ContinuousClock.now > deadline {
-                await self.kill()
-                throw Failure(
-                    description: "\(self.name) was not ready after 90 s; its last output:\n\(self.lastOutput)")
-            }
-            await pause(.milliseconds(10))
+        do {
+            try await process.ready()
+        } catch {
+            // Another fault may have ended it. With a full disk, the node may be unable to start.
+            guard self.process === process else { return }
+            self.process = nil
+            if !self.isDiskFull || process.status == SIGKILL { throw error }
         }
     }
 
     private var logText: String { (try? String(contentsOfFile: self.log, encoding: .utf8)) ?? "" }
-
-    /// The last lines that the node printed, or the stack trace if it crashed.
-    private var lastOutput: String {
-        let lines = self.logText.split(separator: "\n")
-        guard let crash = lines.lastIndex(where: { $0.hasSuffix(" crashed:") }) else {
-            return lines.suffix(10).joined(separator: "\n")
-        }
-        return lines[crash...].prefix(8).joined(separator: "\n")
-    }
 
     /// The number of times that the node noticed that its disk was full.
     var fullDisks: Int { self.count(ofMessage: "The log cannot grow") }
@@ -196,15 +174,15 @@ actor TortureNode {
     }
 
     /// Kills the process, and removes its data.
-    func wipe() async {
-        await self.killAllProcesses()
+    func wipe() {
+        self.killAllProcesses()
         try? FileManager.default.removeItem(atPath: self.dataDirectory)
     }
 
     /// Kills the process, and one that is still stopping.
-    func killAllProcesses() async {
-        await self.kill()
-        await self.stopping?.kill()
+    func killAllProcesses() {
+        self.kill()
+        self.stopping?.kill()
     }
 
     /// Replaces ``olderCopy`` with the files that a crash would leave now. Returns `false` if that fails.
@@ -273,28 +251,17 @@ actor TortureNode {
     }
 
     /// Kills the process with SIGKILL.
-    func kill() async {
-        guard let process = self.process else { return }
-        self.process = nil
-        await process.kill()
-    }
+    func kill() { self.process.take()?.kill() }
 
     /// Asks the node to stop, and waits until its process has exited.
     func stop() async throws {
         guard let process = self.process else { return }
         self.process = nil
         self.stopping = process
-        process.signal(SIGTERM)
-        guard let status = await process.waitForExit(timeout: .seconds(60)) else {
-            await process.kill()
-            throw Failure(description: "\(self.name) did not exit within 60 s after SIGTERM")
-        }
-        if status != 0, !self.isDiskFull {
-            throw Failure(
-                description:
-                    "\(self.name) failed to stop after SIGTERM (\(exitDescription(status))); its last output:\n"
-                    + self.lastOutput
-            )
+        do {
+            try await process.stop()
+        } catch {
+            if !self.isDiskFull || process.status == SIGKILL { throw error }
         }
     }
 
@@ -323,8 +290,7 @@ actor TortureNode {
     func unexpectedExit() -> String? {
         guard let process = self.process, let status = process.status else { return nil }
         self.process = nil
-        return self.isDiskFull
-            ? "" : "\(self.name) exited unexpectedly (\(exitDescription(status))); its last output:\n\(self.lastOutput)"
+        return self.isDiskFull ? "" : process.failure("exited unexpectedly (\(exitDescription(status)))").description
     }
 }
 

@@ -124,7 +124,8 @@ struct TortureRun {
                 await reads.waitForCopies()
             }
             let plan = FaultPlan(
-                seed: settings.seed, nodes: settings.nodes, kinds: settings.faults, ways: settings.ways)
+                seed: settings.seed, nodes: settings.nodes, kinds: settings.faults,
+                damages: Damage.all.filter { settings.ways.contains($0.way) })
             let end = self.run.clock.now + settings.duration
             try await withThrowingTaskGroup(of: Void.self) { group in
                 defer { self.run.isOver = true }

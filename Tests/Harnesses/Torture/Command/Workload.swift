@@ -1,5 +1,4 @@
 import DqliteClient
-import NodeProcess
 import TestSupport
 import TortureChecks
 
@@ -70,9 +69,9 @@ struct WorkloadClient: Sendable {
     /// Performs random operations until the run is over.
     func run(_ workload: some Workload, seed: UInt64, run: RunState) async {
         var random = SeededRandom(seed: seed &+ UInt64(self.number) &* 7919)
-        while !run.isOver {
+        while !run.isOver, !Task.isCancelled {
             await workload.step(self, random: &random)
-            await pause(.milliseconds(random.below(8 * run.pace)))
+            try? await run.rest(.milliseconds(random.below(8 * run.pace)))
         }
     }
 }

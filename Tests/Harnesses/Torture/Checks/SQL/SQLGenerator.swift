@@ -321,7 +321,3 @@ package struct SQLGenerator: Sendable {
         return self.request(for: SQLStatement(.session, self.random.pick(choices)))
     }
 }
-
-extension SeededRandom {
-    fileprivate mutating func pick<Element>(_ elements: [Element]) -> Element { elements[self.below(elements.count)] }
-}

@@ -255,6 +255,7 @@ final class SQLSender: Sendable {
 
     private func response(for error: any Error, timeout: Duration?) -> SQLResponse {
         let outcome = Outcome(error)
+        self.round.run.checkForUnverifiedPage(error)
         guard let error = error as? DqliteError else { return .error(code: -1, message: "\(error)", outcome) }
         let server = error.server
         switch error.code {

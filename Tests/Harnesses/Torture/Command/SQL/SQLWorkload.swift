@@ -42,7 +42,7 @@ struct SQLWorkload: Sendable {
                         await round.perform(seed: seed, until: end)
                         await self.check(round)
                     }
-                    while self.run.clock.now < end, !self.run.isOver, !Task.isCancelled { await pause(.seconds(1)) }
+                    try? await self.run.rest(Self.roundLength)
                 }
             }
         }

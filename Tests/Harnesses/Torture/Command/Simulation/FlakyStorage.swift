@@ -2,6 +2,7 @@ import DqliteNode
 import Foundation
 import Synchronization
 import TestSupport
+import TortureChecks
 
 /// A directory whose requests are slow, and fail before or after they take effect, and whose responses break off.
 final class FlakyStorage: DqliteBackupStorage {

@@ -1,11 +1,14 @@
 import ArgumentParser
 import Foundation
+import NodeProcess
 import TortureChecks
 
 /// The result of a seed, which its process leaves in its directory.
 struct SeedResult: Codable, Equatable {
     var violation: String?
     var situations: [String: Int] = [:]
+    /// The number of faults of each kind.
+    var faults: [String: Int] = [:]
     /// The number of responses that were compared with plain SQLite.
     var responses = 0
     var time = Duration.zero
@@ -19,7 +22,7 @@ struct SeedResult: Codable, Equatable {
 }
 
 /// `torture simulate`, which runs each seed in a process of its own, above the simulated system.
-struct Simulate: ParsableCommand {
+struct Simulate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Run the real programs in simulated time, with random faults. Use scripts/simulate-programs.")
 
@@ -31,7 +34,8 @@ struct Simulate: ParsableCommand {
         "leadsWithoutApplying", "reservesNoSpace", "confirmsEarlyResponses", "keepsProofAfterRestart",
         "trustsSnapshotBeforeItOpens", "takesAnyCommitAsProof", "hidesLostSession", "deniesStatementThatRan",
         "provesOnlySomeErrors", "reservesOnlyWhenApplied", "selectsByClock", "expiresByClock", "deletesLastState",
-        "deletesOnlyAfterWrites", "storesOnlyAsLeader",
+        "deletesOnlyAfterWrites", "storesOnlyAsLeader", "ignoresFailedRead", "ignoresFailedWrite", "repeatsFailedSync",
+        "syncsNoDirectory",
     ]
 
     /// Has the options `--seed` and `--keep`.
@@ -40,6 +44,8 @@ struct Simulate: ParsableCommand {
     @Option(help: "The number of seeds, beginning with that of --seed.") var seeds: Int?
     @Option(help: "Begin no further seed after this time.") var seconds: Int?
     @Option(help: "The simulated seconds with faults. With this option, no fault lasts.") var duration: Int?
+    @Option(help: "The number of seeds that run at the same time.") var cores = ProcessInfo.processInfo
+        .activeProcessorCount
     @Flag(help: "Run each seed twice, and fail unless both runs are the same.") var twice = false
     @Flag(help: "Print the faults and the messages of the nodes.") var trace = false
     @Flag(help: "Continue after a seed has failed.") var keepGoing = false
@@ -47,53 +53,121 @@ struct Simulate: ParsableCommand {
     var defect: String?
     @Flag(help: "Plant each defect that needs whole programs, one after another.") var defects = false
 
-    func run() throws {
-        guard self.defects else {
-            return try self.runSeries(of: self.seeds ?? (self.seconds == nil ? 1 : .max), defect: self.defect)
-        }
-        for defect in Self.defectsOfPrograms { try self.runSeries(of: self.seeds ?? Self.longSeries, defect: defect) }
+    func validate() throws {
+        guard self.cores >= 1 else { throw ValidationError("--cores must be at least 1") }
     }
 
-    private func runSeries(of limit: Int, defect: String?) throws {
+    func run() async throws {
+        guard self.defects || self.defect != nil else {
+            return try await self.runSeries(of: self.seeds ?? (self.seconds == nil ? 1 : .max))
+        }
+        var missed: [String] = []
+        for defect in self.defect.map({ [$0] }) ?? Self.defectsOfPrograms {
+            if try await !self.find(defect) { missed.append(defect) }
+        }
+        guard missed.isEmpty else {
+            printLine("FAILED: no seed finds \(missed.joined(separator: ", "))")
+            throw ExitCode.failure
+        }
+        printLine("Found each defect, in \(Self.processorSeconds) CPU seconds.")
+    }
+
+    /// The time that all ended seeds have used.
+    private static var processorSeconds: Int {
+        var used = tms()
+        times(&used)
+        return Int(used.tms_cutime + used.tms_cstime) / sysconf(CInt(_SC_CLK_TCK))
+    }
+
+    /// Runs one seed on each core, and passes on the results until `proceeds` returns `false`.
+    private func forEachSeed(
+        upTo limit: Int, _ body: @escaping @Sendable (UInt64, _ core: Int) async throws -> SeedResult,
+        proceeds: (UInt64, SeedResult) -> Bool
+    ) async throws {
+        let end = self.seconds.map { ContinuousClock.now + .seconds($0) }
+        try await withThrowingTaskGroup(of: (core: Int, seed: UInt64, result: SeedResult).self) { group in
+            var (count, idle) = (0, Array((0..<self.cores).reversed()))
+            while true {
+                while count < limit, end.map({ .now < $0 }) ?? true, let core = idle.popLast() {
+                    group.addTask { [seed = self.torture.seed + UInt64(count)] in
+                        (core, seed, try await body(seed, core))
+                    }
+                    count += 1
+                }
+                guard let ended = try await group.next(), proceeds(ended.seed, ended.result) else { break }
+                idle.append(ended.core)
+            }
+            group.cancelAll()
+        }
+    }
+
+    /// Returns whether a seed has a violation with the defect, and none without it.
+    private func find(_ defect: String) async throws -> Bool {
+        let before = Self.processorSeconds
+        var isFound = false
+        try await self.forEachSeed(upTo: self.seeds ?? Self.longSeries) { seed, core in
+            let result = try await self.run(seed, on: core, defect: defect)
+            guard result.violation != nil, let other = try await self.run(seed, on: core).violation else {
+                return result
+            }
+            try Task.checkCancellation()
+            throw TortureNode.Failure(description: "seed \(seed) fails without a defect: \(other)")
+        } proceeds: { seed, result in
+            guard let violation = result.violation else { return true }
+            printLine("Seed \(seed) finds \(defect) after \(Self.processorSeconds - before) CPU seconds: \(violation)")
+            isFound = true
+            return false
+        }
+        return isFound
+    }
+
+    private func runSeries(of limit: Int) async throws {
         let began = ContinuousClock.now
         var (count, failures, total) = (0, 0, SeedResult())
-        while count < limit, self.seconds.map({ .now - began < .seconds($0) }) ?? true {
-            let seed = self.torture.seed + UInt64(count)
-            var result = try self.run(seed, defect: defect)
-            if self.twice, try self.run(seed, defect: defect) != result { result.violation = "the runs differ" }
+        try await self.forEachSeed(upTo: limit) { seed, core in
+            var result = try await self.run(seed, on: core)
+            if self.twice, try await self.run(seed, on: core) != result { result.violation = "the runs differ" }
+            return result
+        } proceeds: { seed, result in
             count += 1
             total.situations.merge(result.situations, uniquingKeysWith: +)
+            total.faults.merge(result.faults, uniquingKeysWith: +)
             total.time += result.time
             total.responses += result.responses
             guard let violation = result.violation else {
-                printLine("Seed \(seed): no violation in \(result.time.text), digest \(result.digest)")
-                continue
-            }
-            if let defect, try self.run(seed, defect: nil).violation == nil {
-                return printLine("Seed \(seed) finds \(defect): \(violation)")
+                let faults = result.faults.values.reduce(0, +)
+                printLine(
+                    "Seed \(seed): no violation in \(result.time.text) with \(faults) faults, digest \(result.digest)")
+                return true
             }
             failures += 1
             printLine("FAILED: seed \(seed): \(violation)")
             printLine("Run it again with: scripts/simulate-programs --seed \(seed) --trace")
-            if !self.keepGoing { throw ExitCode.failure }
+            return self.keepGoing
         }
-        for situation in Situation.allCases { printLine("  \(total.situations[situation.rawValue] ?? 0) \(situation)") }
-        printLine("  \(total.responses) responses compared with plain SQLite")
-        var missing = Situation.allCases.filter { total.situations[$0.rawValue] ?? 0 == 0 }.map(\.rawValue)
-        if total.responses == 0 { missing.append("a response to generated SQL") }
-        if let defect {
-            printLine("FAILED: none of \(count) seeds finds \(defect)")
-        } else if failures > 0 {
+        var missing: [String] = []
+        func list(_ title: String, _ names: [String], _ counts: [String: Int]) {
+            printLine("\(title): " + names.map { "\(counts[$0] ?? 0) \($0)" }.joined(separator: ", "))
+            missing += names.filter { counts[$0] ?? 0 == 0 }
+        }
+        list("Faults", Fault.Kind.allCases.map(\.rawValue), total.faults)
+        list("Situations", Situation.allCases.map(\.rawValue), total.situations)
+        list("Compared with plain SQLite", ["responses"], ["responses": total.responses])
+        let (faults, time) = (total.faults.values.reduce(0, +), ContinuousClock.now - began)
+        let (simulated, rate) = (total.time.components.seconds, Int(Double(faults) * (.seconds(3600) / time)))
+        printLine("\(count) seeds from \(self.torture.seed) had \(faults) faults in \(simulated) simulated seconds.")
+        printLine("They took \(Self.processorSeconds) CPU seconds. That is \(rate) faults in an hour.")
+        if failures > 0 {
             printLine("FAILED: \(failures) of \(count) seeds")
         } else if count >= Self.longSeries, !missing.isEmpty {
-            printLine("FAILED: no seed has reached these situations: \(missing.joined(separator: ", "))")
+            printLine("FAILED: no seed has reached these: \(missing.joined(separator: ", "))")
         } else {
-            return printLine("No violations in \(count) seeds and \(total.time.components.seconds) simulated seconds.")
+            return printLine("No violations.")
         }
         throw ExitCode.failure
     }
 
-    private func run(_ seed: UInt64, defect: String?) throws -> SeedResult {
+    private func run(_ seed: UInt64, on core: Int, defect: String? = nil) async throws -> SeedResult {
         // The path has an effect on the run, so it changes only if the seed is running already, or was kept.
         let parent = FileManager.default.isWritableFile(atPath: "/dev/shm") ? "/dev/shm" : "/tmp"
         var directory = "\(parent)/dqlite-seed-\(seed)"
@@ -109,18 +183,16 @@ struct Simulate: ParsableCommand {
             if self.torture.keep { printLine("The files are in \(directory)") }
             if !self.torture.keep { try? FileManager.default.removeItem(atPath: directory) }
         }
-        let process = Process()
-        process.executableURL = URL(filePath: Programs.current.torture)
-        process.arguments = ["simulated-seed", "\(seed)", directory, "\(self.duration ?? 0)"]
         // Swift's handler for crashes would wait for threads that never get a turn.
         var variables = ["LD_PRELOAD": self.library, "SIMULATED_SEED": "\(seed)", "SWIFT_BACKTRACE": "enable=no"]
-        variables["DQLITE_PLANTED_DEFECT"] = defect
-        process.environment = variables
-        try process.run()
-        process.waitUntilExit()
+        (variables["SIMULATED_CORE"], variables["DQLITE_PLANTED_DEFECT"]) = (String(format: "%03d", core), defect)
+        let command = [Programs.current.torture, "simulated-seed", "\(seed)", directory, "\(self.duration ?? 0)"]
+        let process = try ChildProcess(command, environment: variables)
+        while process.isRunning, !Task.isCancelled { await pause(.milliseconds(30)) }
+        let ended = await process.end()
         if self.trace { printLine(try String(contentsOfFile: directory + "/trace", encoding: .utf8)) }
         return SeedResult.saved(in: directory)
-            ?? SeedResult(violation: "the run ended with status \(process.terminationStatus)")
+            ?? SeedResult(violation: "the run ended with status \(ended.status): \(ended.errors)")
     }
 }
 

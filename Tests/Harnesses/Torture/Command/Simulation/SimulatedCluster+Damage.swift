@@ -47,8 +47,16 @@ extension SimulatedCluster {
         get async { (try? await self.administration.status().version) ?? 0 >= 4 }
     }
 
-    func riskData(_ random: inout SeededRandom, until end: Duration) async throws {
-        guard try await self.flaw() == nil, let status = try? await self.administration.status() else { return }
+    /// Damage to the end of the log would need the operator's help (rule 47).
+    static let damages: [Damage] = [
+        (Damage.File.database, [Damage.Way.changed, .shortened, .deleted, .swapped]),
+        (.checksums, [.changed, .deleted]),
+        (.identity, [.changed, .deleted]), (.segment, [.deleted]),
+    ].flatMap { file, ways in ways.map { Damage(way: $0, file: file) } }
+
+    /// Causes a fault if the cluster is whole, and returns whether it has happened.
+    func riskData(_ fault: Fault, on number: Int, _ random: inout SeededRandom) async throws -> Bool {
+        guard try await self.flaw() == nil, let status = try? await self.administration.status() else { return false }
         self.wasDamagedBeforeVersion4 = status.version ?? 0 < 4
         for number in Self.numbers {
             self.machines[number]!.mayRaiseAlarm = false
@@ -58,22 +66,22 @@ extension SimulatedCluster {
         // A checkpoint may have overwritten a damaged page before anything read it.
         (self.guardedDatabases, self.abandonedDatabases, self.spoiledFiles) = ([], [], [])
         let voters = status.members.filter { $0.role == .voter }.map { Int($0.id) }.shuffled(using: &random)
-        switch random.below(9) {
-        case 0..<3: try await self.changeMembers(random.pick(Array(SimulationPlan.guests)), voters: voters)
-        case 3:
-            let number = random.pick(self.wanted)
+        switch fault {
+        case .membership: try await self.changeMembers(random.pick(Array(SimulationPlan.guests)), voters: voters)
+        case .wipe(_, let down):
             self.trace("node \(number) loses its disk")
             self.kill(number)
             self.losses += 1
             try self.machines[number]!.disk.erase()
-        case 4, 5:
-            // Damage to the end of the log would need the operator's help (rule 47).
-            let (file, ways): (Damage.File, [Damage.Way]) = random.pick([
-                (.database, [.changed, .shortened, .deleted, .swapped]), (.checksums, [.changed, .deleted]),
-                (.identity, [.changed, .deleted]), (.segment, [.deleted]),
-            ])
-            self.damage(random.pick(self.wanted), Damage(way: random.pick(ways), file: file, seed: random.next()))
-        case 6...7 where status.version ?? 0 >= 4:
+            await self.holding([number]) { await pause(down) }
+        case .damage(_, let damage): self.damage(number, damage)
+        case .failingReads(_, let count, let lasting):
+            // The node takes a file that it cannot read for damaged.
+            self.machines[number]!.mayRaiseAlarm = true
+            self.machines[number]!.mayReplaceData = true
+            self.losses += 1
+            return await self.fail(.read, on: [number], oneIn: count, for: lasting)
+        case _ where status.version ?? 0 >= 4 && random.chance(67):
             self.count(.damageOnAllNodes)
             // Each database keeps its good copy on another node.
             for name in self.lastingDatabases.shuffled(using: &random).prefix(3) {
@@ -87,11 +95,13 @@ extension SimulatedCluster {
                 self.damage(number, Damage(way: .changed, file: .database, seed: random.next()))
             }
         }
+        return true
     }
 
     /// - Parameter database: The database to damage, or `nil` for any file.
     func damage(_ number: Int, _ damage: Damage, _ database: String? = nil) {
         let path = self.machines[number]!.disk.path + "/data"
+        self.machines[number]!.disk.settle()
         var change = FileDamage(damage, to: path, olderCopy: "", database: database)
         guard let description = try? change.apply() else { return }
         self.trace("node \(number) is damaged: \(description)")

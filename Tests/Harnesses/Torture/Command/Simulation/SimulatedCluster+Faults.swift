@@ -6,128 +6,134 @@ import TortureChecks
 
 /// Faults that destroy no durable data.
 extension SimulatedCluster {
-    /// Causes faults of one kind, one after another, until a time.
-    func inject(_ lane: SimulationPlan.Lane, seed: UInt64, until end: Duration) async throws {
-        var random = SeededRandom(seed: seed)
+    /// Causes the faults of a lane, one after another, until a time.
+    func inject(_ lane: [Fault.Kind], seed: UInt64, until end: Duration) async throws {
+        var random = SeededRandom(seed: ~seed)
+        var faults = FaultPlan(
+            seed: seed, nodes: Self.numbers.count, kinds: Set(lane), damages: Self.damages,
+            longest: self.plan.longestFault)
         while true {
-            await pause(min(end - self.run.clock.now, self.plan.calm * Double.random(in: 0...1, using: &random)))
+            let now = self.run.clock.now
+            let due = min(end, now + self.plan.calm * Double.random(in: 0...1, using: &random))
+            // Some faults hit a node in the midst of something rare, such as a repair.
+            let watches = random.once(in: 3)
+            var witness: Int? { self.lastMessage.flatMap { watches && $0.time > now ? $0.number : nil } }
+            while self.run.clock.now < due, witness == nil, !Task.isCancelled {
+                await pause(min(due - self.run.clock.now, watches ? .milliseconds(100) : self.plan.calm))
+            }
             guard self.run.clock.now < end, !Task.isCancelled else { return }
-            let some = await self.someMachines(&random)
-            switch lane {
-            case .processes: try await self.disturbProcesses(some, &random)
-            case .ambushes: try await self.ambush(some[0], &random)
-            case .network: await self.disturbNetwork(some, &random)
-            case .lags: await self.lag(Lag(using: &random), at: await self.someMachines(&random, leader: 8)[0])
-            case .disks: await self.disturbDisks(some, &random)
-            case .data: try await self.riskData(&random, until: end)
-            case .clocks: self.setWrongTime(on: some, &random)
-            case .backups: try await self.disturbBackup(&random)
-            case .transfers:
-                self.trace("the leadership is transferred")
-                _ = try? await self.administration.transferLeadership()
-            }
+            let (fault, chosen) = (faults.fault(), witness)
+            if chosen != nil { self.count(.faultAfterMessage) }
+            let leader = chosen == nil && fault.description.contains(/leader|majority/) ? await self.leader : chosen
+            if try await self.inject(fault, leader: leader, &random) { self.faults[fault.kind, default: 0] += 1 }
         }
     }
 
-    /// Returns usually one machine, which is that of the leader in at least `leader` of ten calls.
-    private func someMachines(_ random: inout SeededRandom, leader share: Int = 3) async -> [Int] {
-        let (choice, all) = (random.below(10), self.wanted.shuffled(using: &random))
-        if choice < share, let leader = try? await self.administration.status().leader { return [Int(leader)] }
-        return Array(all.prefix(choice < 7 ? 1 : choice < 8 ? 2 : all.count))
-    }
+    private var leader: Int? { get async { (try? await self.administration.status().leader).map { Int($0) } } }
 
-    private func disturbProcesses(_ numbers: [Int], _ random: inout SeededRandom) async throws {
-        let (duration, choice) = (random.duration(upTo: .seconds(20)), random.below(8))
-        let action = choice < 2 ? "killed" : choice < 5 ? "turned off" : choice < 7 ? "stopped" : "paused"
-        self.trace("nodes \(numbers) are \(action) for \(duration.text)")
-        try await self.holding(numbers) {
-            switch choice {
-            case ..<2: for number in numbers { self.kill(number) }
-            case ..<5:
-                for number in numbers { try self.losePower(number) }
-                if numbers.count >= 3 { self.count(.powerFailureOfAll) }
-            case ..<7: for number in numbers { await self.stop(number) }
-            default:
-                self.run.faultEnd = self.run.clock.now + duration
-                for number in numbers { self.machines[number]!.process?.signal(SIGSTOP) }
-            }
-            await pause(duration)
-            for number in numbers { self.machines[number]!.process?.signal(SIGCONT) }
+    /// Returns at the end of a fault, or `false` if it cannot happen now.
+    private func inject(_ fault: Fault, leader: Int?, _ random: inout SeededRandom) async throws -> Bool {
+        let wanted = self.wanted
+        let leader = leader.flatMap { wanted.contains($0) ? $0 : nil } ?? random.pick(wanted)
+        func nodes(_ target: Fault.Target) -> [Int] {
+            target.nodes(of: wanted.count, leader: wanted.firstIndex(of: leader)).map { wanted[$0] }
         }
+        self.trace("\(fault) (the nodes are \(wanted), with \(leader) as the leader)")
+        switch fault {
+        case .kill(let target, let down):
+            for number in nodes(target) { self.kill(number) }
+            await self.holding(nodes(target)) { await pause(down) }
+        case .powerFailure(let target, let down):
+            for number in nodes(target) { try self.losePower(number) }
+            if nodes(target).count >= 3 { self.count(.powerFailureOfAll) }
+            await self.holding(nodes(target)) { await pause(down) }
+        case .restart(let target):
+            await self.holding(nodes(target)) {
+                for number in nodes(target) { await self.stop(number) }
+                await pause(random.duration(upTo: self.plan.longestFault))
+            }
+        case .stop, .partition, .flap, .delay, .lag:
+            await self.routes.inject(fault, among: wanted.map { $0 - 1 }, leader: leader - 1, run: self.run) {
+                self.machines[$0 + 1]!.process?.signal(SIGSTOP)
+                return self.machines[$0 + 1]!.process
+            }
+            // While its late messages are still arriving, another lag would leave no majority.
+            if case .lag(_, let lag) = fault { await pause(lag.delay ?? .zero) }
+        case .transfer: _ = try? await self.administration.transferLeadership()
+        case .ambush(let target, let moment, let losesPower):
+            return try await self.ambush(nodes(target)[0], at: moment, losesPower: losesPower)
+        case .disk(let target, let lasting), .slowDisk(let target, let lasting), .hangingDisk(let target, let lasting):
+            let space = random.pick([0, 100_000, 3_000_000, 10_000_000])
+            for number in nodes(target) {
+                switch fault.kind {
+                case .disk: self.fillDisk(of: number, leaving: space)
+                case .slowDisk: SimulatedSystem.slowDisk(of: number, syncTime: .milliseconds(700))
+                default: SimulatedSystem.slowDisk(of: number, syncTime: self.plan.syncTime, hangingFor: lasting)
+                }
+            }
+            await pause(lasting)
+            self.restoreDisks()
+        case .failingWrites(let target, let count, let lasting):
+            return await self.fail(.write, on: nodes(target), oneIn: count, for: lasting)
+        case .failingSyncs(let target, let count, let lasting):
+            return await self.fail(.sync, on: nodes(target), oneIn: count, for: lasting)
+        case .clock(let target, let offset):
+            for number in nodes(target) { SimulatedSystem.setTimeOfDay(of: number, aheadBy: offset) }
+        case .storage(let lasting): try await self.disturbBackup(for: lasting, &random)
+        case .wipe(let target, _), .damage(let target, _), .failingReads(let target, _, _):
+            return try await self.riskData(fault, on: nodes(target)[0], &random)
+        case .spreadDamage, .membership: return try await self.riskData(fault, on: leader, &random)
+        }
+        return true
     }
 
     /// Ends a process while it renames or removes files, as in a snapshot or a repair.
-    private func ambush(_ number: Int, _ random: inout SeededRandom) async throws {
-        var rest = 1 + random.below(random.pick([4, 30]))
-        for _ in 0..<200 where rest > 0 {
+    private func ambush(_ number: Int, at moment: Int, losesPower: Bool) async throws -> Bool {
+        var rest = moment
+        for _ in 0..<(self.plan.isDense ? 80 : 200) where rest > 0 {
             SimulatedSystem.pause(number, atName: rest)
             await pause(.milliseconds(50))
             rest = SimulatedSystem.pause(number, atName: 0)
         }
-        guard rest == 0 else { return }
+        guard rest == 0 else { return false }
         self.trace("node \(number) ends while it changes the name of a file")
         self.count(.ambush)
-        if random.once(in: 2) { self.kill(number) } else { try self.losePower(number) }
+        if losesPower { try self.losePower(number) } else { self.kill(number) }
+        return true
     }
 
-    private func disturbNetwork(_ numbers: [Int], _ random: inout SeededRandom) async {
-        // Machine 0 has the remote clients.
-        let others = ([0] + Self.numbers).filter { !numbers.contains($0) && random.chance(80) }
-        let (duration, choice) = (random.duration(upTo: .seconds(20)), random.below(6))
-        let action = ["cut", "cut", "mute", "deaf", "slow", "reset"][choice]
-        self.trace("the links of nodes \(numbers) with \(others) are \(action) for \(duration.text)")
-        let delay = choice == 4 ? random.duration(upTo: .seconds(2)) : self.plan.delay
-        for one in numbers {
-            for other in others {
-                SimulatedSystem.setLink(from: one, to: other, isCut: choice <= 2, delay: delay)
-                SimulatedSystem.setLink(from: other, to: one, isCut: choice < 2 || choice == 3, delay: delay)
-                if choice == 5 { SimulatedSystem.resetConnections(one, other) }
-            }
-        }
-        await pause(duration)
-        self.restoreNetwork()
-    }
-
-    private func lag(_ lag: Lag, at number: Int) async {
-        self.trace("node \(number) lags: \(lag)")
-        let end = self.run.clock.now + lag.lasting
-        self.run.faultEnd = end
-        for other in Self.numbers where other != number {
-            let (from, to) = lag.isInward ? (other, number) : (number, other)
-            SimulatedSystem.setLink(from: from, to: to, isCut: lag.delay == nil, delay: lag.delay ?? self.plan.delay)
-        }
-        await pause(lag.suspension ?? .zero)
-        if lag.suspension != nil { self.machines[number]!.process?.signal(SIGSTOP) }
-        await pause(end - self.run.clock.now)
-        self.machines[number]!.process?.signal(SIGCONT)
-        await pause(.milliseconds(10))
-        self.restoreNetwork()
-        // While its late messages are still arriving, another lag would leave no majority.
-        await pause(lag.delay ?? .zero)
-    }
-
-    func restoreNetwork() {
-        for one in [0] + Self.numbers {
-            for other in [0] + Self.numbers {
-                SimulatedSystem.setLink(from: one, to: other, isCut: false, delay: self.plan.delay)
-            }
-        }
-    }
-
-    private func disturbDisks(_ numbers: [Int], _ random: inout SeededRandom) async {
-        let (duration, choice) = (random.duration(upTo: .seconds(30)), random.below(4))
-        let space = random.pick([0, 100_000, 3_000_000, 10_000_000])
-        let action = choice < 2 ? "have \(space) bytes free" : choice < 3 ? "are slow" : "hang"
-        self.trace("the disks of nodes \(numbers) \(action) for \(duration.text)")
+    /// Lets calls of some disks fail for a time. Returns `false` if none has.
+    func fail(_ call: SimulatedSystem.Call, on numbers: [Int], oneIn count: Int, for lasting: Duration) async -> Bool {
+        var failures = 0
         for number in numbers {
-            switch choice {
-            case ..<2: self.fillDisk(of: number, leaving: space)
-            case 2: SimulatedSystem.slowDisk(of: number, syncTime: .milliseconds(700))
-            default: SimulatedSystem.slowDisk(of: number, syncTime: self.plan.syncTime, hangingFor: duration)
+            failures -= SimulatedSystem.fail(call, of: number, oneIn: count)
+            self.machines[number]!.diskErrors += 1
+            self.machines[number]!.hadDiskErrors = true
+        }
+        await pause(lasting)
+        for number in numbers {
+            failures += SimulatedSystem.fail(call, of: number, oneIn: 0)
+            self.machines[number]!.diskErrors -= 1
+        }
+        self.count(call == .read ? .failedRead : call == .write ? .failedWrite : .failedSync, failures)
+        return failures > 0
+    }
+
+    /// Lets the links follow the table of routes. Machine 0 has the remote clients.
+    nonisolated func connectMachines() {
+        let follow: @Sendable () -> Void = { [routes, plan] in
+            func endpoint(_ machine: Int) -> Route.Endpoint { machine == 0 ? .clients : .node(machine - 1) }
+            for from in [0] + Self.numbers {
+                for to in [0] + Self.numbers {
+                    let route = routes.condition(of: Route(from: endpoint(from), to: endpoint(to)))
+                    SimulatedSystem.setLink(
+                        from: from, to: to, isCut: route.cut != nil, delay: max(route.delay, plan.delay))
+                    if route.cut == .broken { SimulatedSystem.resetConnections(from, to) }
+                }
             }
         }
-        await pause(duration)
-        self.restoreDisks()
+        follow()
+        self.routes.listen(ObjectIdentifier(self), follow)
     }
 
     func fillDisk(of number: Int, leaving space: Int) {
@@ -158,17 +164,17 @@ extension SimulatedCluster {
             case 0: try self.losePower(number)
             case 1: self.machines[number]!.process?.signal(SIGSTOP)
             case 2, 3:
-                for other in [0] + Self.numbers where other != number {
-                    let (from, to) = choice == 2 ? (number, other) : (other, number)
-                    SimulatedSystem.setLink(from: from, to: to, isCut: true, delay: self.plan.delay)
-                }
+                let others = Self.numbers.filter { $0 != number }.map { Route.Endpoint.node($0 - 1) } + [.clients]
+                let own = Route.Endpoint.node(number - 1)
+                _ = self.routes.cut(
+                    Set(others.map { choice == 2 ? Route(from: own, to: $0) : Route(from: $0, to: own) }), .held)
             case 4: SimulatedSystem.slowDisk(of: number, syncTime: self.plan.syncTime, hangingFor: .seconds(3600))
             default: self.fillDisk(of: number, leaving: random.pick([0, 1_000_000]))
             }
             try await body()
             self.machines[number]!.process?.signal(SIGCONT)
         }
-        self.restoreNetwork()
+        self.routes.healAll()
         self.restoreDisks()
     }
 

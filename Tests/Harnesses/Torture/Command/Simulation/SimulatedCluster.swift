@@ -8,7 +8,7 @@ import TortureChecks
 /// The machines of a simulated run. It starts their processes again and again, and reads their logs.
 actor SimulatedCluster {
     struct Machine {
-        let disk: SimulatedDisk
+        var disk: SimulatedDisk
         var process: ChildProcess?
         /// Whether its node should run, unless a fault keeps it down.
         var isWanted = false
@@ -18,6 +18,10 @@ actor SimulatedCluster {
         var hasFullDisk = false
         /// Whether the process may end with an error, because its disk has been full since it started.
         var mayFail = false
+        /// The number of faults that let calls of its disk fail.
+        var diskErrors = 0
+        /// Whether calls of its disk may have failed since the process started.
+        var hadDiskErrors = false
         var isStopping = false
         /// Whether its files may be damaged.
         var mayRaiseAlarm = false
@@ -45,6 +49,11 @@ actor SimulatedCluster {
     private var random: SeededRandom
     var machines: [Int: Machine] = [:]
     private(set) var situations: [Situation: Int] = [:]
+    /// The number of faults of each kind that have happened.
+    var faults: [Fault.Kind: Int] = [:]
+    /// The last time at which a node has logged a rare situation.
+    private(set) var lastMessage: (number: Int, time: Duration)?
+    let routes = RouteTable()
     /// The number of times that a fault has destroyed durable data.
     var losses = 0
     /// The databases that are never deleted.
@@ -69,7 +78,7 @@ actor SimulatedCluster {
         self.run = RunState(pace: self.plan.pace)
         try FileManager.default.createDirectory(atPath: directory + "/site", withIntermediateDirectories: false)
         for number in Self.numbers {
-            let disk = try SimulatedDisk(path: "\(directory)/node\(number)")
+            let disk = try SimulatedDisk(path: "\(directory)/node\(number)", machine: number)
             self.machines[number] = Machine(disk: disk, isWanted: SimulationPlan.founders.contains(number))
         }
     }
@@ -115,7 +124,7 @@ actor SimulatedCluster {
                 let machine = self.machines[number]!
                 // A node that fails at each start must not take all the time of the run.
                 guard machine.isWanted, machine.holds == 0, machine.process == nil,
-                    !machine.mayFail || self.random.once(in: 20)
+                    !machine.mayFail && machine.diskErrors == 0 || self.random.once(in: 20)
                 else { continue }
                 try self.start(number)
             }
@@ -131,7 +140,8 @@ actor SimulatedCluster {
         self.readLog(of: number)
         self.trace("node \(number) ends with \(exitDescription(status))")
         // A node in repair waits for space.
-        let mayFail = machine.mayFail && !DamageAlarms.isReplacingData(in: machine.disk.path + "/data")
+        let mayFail =
+            machine.hadDiskErrors || machine.mayFail && !DamageAlarms.isReplacingData(in: machine.disk.path + "/data")
         guard status == 0 ? !machine.isStopping : status & 0x7f != 0 || !mayFail else { return }
         let lines = ((try? String(contentsOfFile: machine.log, encoding: .utf8)) ?? "").split(separator: "\n")
         self.report(.node, "node \(number) ended with \(exitDescription(status)) after: \(lines.last ?? "")")
@@ -144,7 +154,7 @@ actor SimulatedCluster {
         let role = number == SimulationPlan.guests.lowerBound ? "standby" : "voter"
         let own =
             ["ID=\(number)", "ADDRESS=\(Self.address(number))", "DATA=\(disk)/data"]
-            + ["BACKUP_DIR=\(self.directory)/backups\(number)", "BACKUP_INTERVAL=20s", "BACKUP_COUNT=1"]
+            + ["BACKUP_DIR=\(self.directory)/backups\(number)", "BACKUP_COUNT=1"]
             + [
                 "BACKUP_TO=\(self.backupSite)/backup",
                 "BACKUP_TO_INTERVAL=\(self.plan.backupInterval.components.seconds)s",
@@ -157,23 +167,26 @@ actor SimulatedCluster {
         machine.starts += 1
         machine.hasClients = version != nil || self.random.chance(75)
         (machine.mayFail, machine.isStopping, machine.lacksLogFile) = (machine.hasFullDisk, false, false)
-        var command = (Programs.current.dqlite, ["node", "--settings-file", file])
+        machine.hadDiskErrors = machine.diskErrors > 0
+        var command = [Programs.current.dqlite, "node", "--settings-file", file]
         if machine.hasClients {
             machine.journals.append("\(disk).\(machine.starts).")
             let settings = NodeWithClients.Settings(
                 node: number - 1, start: machine.starts, port: 0, members: Self.numbers, dataDirectory: "",
                 journal: machine.journals.last!, began: self.run.clock.began, seed: self.seed, logLevel: "info",
-                checksReads: true,
-                simulation: .init(file: file, pace: self.plan.pace, logSize: self.plan.logSize, version: version))
+                checksReads: self.plan.loads.contains(.reads),
+                simulation: .init(
+                    file: file, pace: self.plan.pace, databases: self.plan.loads.map { "\($0).db" },
+                    logSize: self.plan.logSize, version: version))
             let json = String(decoding: try JSONEncoder().encode(settings), as: UTF8.self)
-            command = (Programs.current.torture, ["node-with-clients", json])
+            command = [Programs.current.torture, "node-with-clients", json]
         }
         self.trace("node \(number) starts \(machine.hasClients ? "with" : "without") clients")
         SimulatedSystem.use(number, disk: disk)
         // The extremes are the most likely to break a lease.
         let drift = self.plan.drift * self.random.pick([-1, 1, Double.random(in: -1...1, using: &self.random)])
         SimulatedSystem.setClock(of: number, aheadBy: .seconds(self.random.below(100_000)), drift: drift)
-        machine.process = try ChildProcess(command.0, command.1, output: machine.log)
+        machine.process = try ChildProcess(command, log: machine.log)
         self.machines[number] = machine
     }
 
@@ -189,7 +202,10 @@ actor SimulatedCluster {
         self.collect(number)
         SimulatedSystem.turnOff(number)
         _ = self.machines[number]!.process.take()?.status
-        self.count(.lostUnsyncedData, try self.machines[number]!.disk.losePower(&self.random))
+        let lost = try self.machines[number]!.disk.losePower(&self.random)
+        if lost != (0, 0) { self.trace("node \(number) loses \(lost)") }
+        self.count(.lostUnsyncedName, lost.names)
+        self.count(.lostUnsyncedData, lost.files)
     }
 
     /// Asks the process of a machine to stop, and waits until it has.
@@ -221,7 +237,7 @@ actor SimulatedCluster {
         let output = self.directory + "/verify.log"
         try? FileManager.default.removeItem(atPath: output)
         SimulatedSystem.use(Self.workstation, disk: "")
-        let process = try ChildProcess(Programs.current.dqlite, ["verify", "--members", Self.founders], output: output)
+        let process = try ChildProcess([Programs.current.dqlite, "verify", "--members", Self.founders], log: output)
         let end = self.run.clock.now + .seconds(30)
         while process.status == nil, self.run.clock.now < end, !Task.isCancelled { await pause(.milliseconds(50)) }
         process.signal(SIGKILL)
@@ -232,12 +248,14 @@ actor SimulatedCluster {
 
     func readLog(of number: Int) {
         let machine = self.machines[number]!
-        let size = (try? FileManager.default.attributesOfItem(atPath: machine.log)[.size] as? Int) ?? 0
-        guard size > machine.bytesReadFromLog, let all = FileManager.default.contents(atPath: machine.log),
-            let end = all.lastIndex(of: UInt8(ascii: "\n")), end >= machine.bytesReadFromLog
+        var status = stat()
+        guard stat(machine.log, &status) == 0, status.st_size > machine.bytesReadFromLog,
+            let file = FileHandle(forReadingAtPath: machine.log),
+            (try? file.seek(toOffset: UInt64(machine.bytesReadFromLog))) != nil,
+            let rest = try? file.readToEnd(), let end = rest.lastIndex(of: UInt8(ascii: "\n"))
         else { return }
-        self.machines[number]!.bytesReadFromLog = end + 1
-        let text = String(decoding: all[machine.bytesReadFromLog..<end], as: UTF8.self)
+        self.machines[number]!.bytesReadFromLog += end + 1
+        let text = String(decoding: rest[..<end], as: UTF8.self)
         for line in text.split(separator: "\n") {
             self.trace("node \(number): \(line.split(separator: " ", maxSplits: 1).last ?? "")")
             self.noteLimitOfRepairs(in: line)
@@ -245,9 +263,10 @@ actor SimulatedCluster {
             if strstr(String(line), "Stopped the continuous") != nil || strstr(String(line), "databases again") != nil {
                 self.report(.alarm, "node \(number) distrusts the backup: \(line)")
             }
-            for situation in Situation.allCases where situation.message.map({ strstr(String(line), $0) }) ?? nil != nil
-            {
+            let whole = String(line)
+            for situation in Situation.allCases where situation.message.flatMap({ strstr(whole, $0) }) != nil {
                 self.count(situation)
+                self.lastMessage = (number, self.run.clock.now)
                 guard situation == .replacedData else { continue }
                 self.machines[number]!.lacksLogFile = false
                 if machine.mayReplaceData { continue }

@@ -1,8 +1,8 @@
 import Foundation
 import TestSupport
 
-/// The folder of a machine, together with the changes that no sync has made durable. `Tests/Harnesses/SimulatedSystem/files.c`
-/// records these.
+/// The folder of a machine, together with the changes that no sync has made durable. `files.c` and `names.c` of the
+/// simulated system record these.
 struct SimulatedDisk: Sendable {
     private struct Change {
         var formerSize: Int
@@ -10,13 +10,25 @@ struct SimulatedDisk: Sendable {
         var formerBytes: Data
     }
 
-    private static let sectorSize = 512
+    /// The changes of a file since its last sync, or since the first one that failed.
+    private struct Journal {
+        var changes: [Change] = []
+        /// The number of changes that later syncs have made durable, for each page. The page -1 stands for the size.
+        var durable: [Int: Int] = [:]
+    }
+
+    private static let (sectorSize, pageSize) = (512, 4096)
+    /// The offsets that stand for syncs in a journal.
+    private static let (failedSync, laterSync) = (-1, -2)
 
     let path: String
+    private let machine: Int
+    /// Where the last text was found. The next one usually follows soon.
+    private var lastFound: (file: String, offset: Int)?
     private var journals: String { self.path + ".unsynced" }
 
-    init(path: String) throws {
-        self.path = path
+    init(path: String, machine: Int) throws {
+        (self.path, self.machine) = (path, machine)
         for folder in [path, self.journals] {
             try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         }
@@ -34,23 +46,34 @@ struct SimulatedDisk: Sendable {
         }
     }
 
-    private func changes(of file: String) -> [Change] {
-        guard var rest = inode(at: file).flatMap({ FileManager.default.contents(atPath: "\(self.journals)/\($0)") })
-        else { return [] }
-        var changes: [Change] = []
+    private func journal(of file: String) -> Journal {
+        var (journal, dirtyPages) = (Journal(), Set<Int>())
+        var rest = inode(at: file).flatMap { FileManager.default.contents(atPath: "\(self.journals)/\($0)") } ?? Data()
         while !rest.isEmpty {
             let (size, offset, count) = rest.withUnsafeBytes { $0.loadUnaligned(as: (Int, Int, Int).self) }
             let bytes = rest.dropFirst(24).prefix(max(0, min(count, size - offset)))
-            changes.append(Change(formerSize: size, range: offset..<offset + count, formerBytes: bytes))
             rest = rest[bytes.endIndex...]
+            if offset == Self.laterSync {
+                for page in dirtyPages + [-1] { journal.durable[page] = journal.changes.count }
+            }
+            if offset == Self.laterSync || offset == Self.failedSync {
+                dirtyPages = []
+                continue
+            }
+            journal.changes.append(Change(formerSize: size, range: offset..<offset + count, formerBytes: bytes))
+            if count > 0 { dirtyPages.formUnion(offset / Self.pageSize...(offset + count - 1) / Self.pageSize) }
         }
-        return changes
+        return journal
     }
 
     /// Returns a file without some of its unsynced changes.
     ///
-    /// - Parameter kept: Returns how many of the changes have reached a sector. The sector -1 stands for the size.
-    private func content(of file: String, _ changes: [Change], kept: (_ sector: Int) -> Int) -> Data {
+    /// - Parameter reached: Returns how many of the changes have reached a sector. The sector -1 stands for the size.
+    private func content(of file: String, _ journal: Journal, reached: (_ sector: Int) -> Int) -> Data {
+        func kept(_ sector: Int) -> Int {
+            max(reached(sector), journal.durable[sector < 0 ? -1 : sector * Self.sectorSize / Self.pageSize] ?? 0)
+        }
+        let changes = journal.changes
         var content = FileManager.default.contents(atPath: file) ?? Data()
         let size = changes.dropFirst(kept(-1)).first?.formerSize ?? content.count
         content.count = changes.reduce(content.count) { max($0, $1.range.upperBound) }
@@ -71,36 +94,62 @@ struct SimulatedDisk: Sendable {
     }
 
     /// Whether a text in the log or in a database would survive any power failure.
-    func hasDurably(_ text: String, inDatabase name: String) -> Bool {
-        let files = self.files.filter { $0.contains("/log/segment-") || $0.hasSuffix("/databases/" + name) }
-        return files.reversed().contains { file in
-            FileManager.default.contents(atPath: file).map { SimulatedSystem.finds(text, in: $0) } == true
-                && SimulatedSystem.finds(text, in: self.content(of: file, self.changes(of: file)) { _ in 0 })
+    ///
+    /// - Parameter quickly: Whether to look only behind the previous text.
+    mutating func hasDurably(_ text: String, inDatabase name: String, quickly: Bool) -> Bool {
+        let places =
+            quickly
+            ? self.lastFound.map { [$0] } ?? []
+            : self.files.filter { $0.contains("/log/segment-0") || $0.hasSuffix("/databases/" + name) }.reversed()
+                .map { (file: $0, offset: 0) }
+        for (file, start) in places {
+            let handle = FileHandle(forReadingAtPath: file)
+            try? handle?.seek(toOffset: UInt64(start))
+            let bytes = quickly ? try? handle?.read(upToCount: 256 << 10) : try? handle?.readToEnd()
+            guard let offset = SimulatedSystem.find(text, in: bytes ?? Data()).map({ start + $0 }) else { continue }
+            let (journal, range) = (self.journal(of: file), offset..<offset + text.utf8.count)
+            if journal.changes.contains(where: { $0.range.overlaps(range) || $0.formerSize < range.upperBound }),
+                SimulatedSystem.find(text, in: self.content(of: file, journal) { _ in 0 }) == nil
+            {
+                continue
+            }
+            // A database that is being moved is still durable under its former name.
+            guard file.contains("/log/") else { return true }
+            self.lastFound = (file, offset)
+            if SimulatedSystem.hasDurableName(file, on: self.machine) { return true }
         }
+        return false
     }
 
-    /// Loses all unsynced changes of some files, and those of random sectors in others.
+    /// Takes back all or some names that are not durable. Loses all unsynced changes of some files, and those of random
+    /// sectors in others.
     ///
-    /// - Returns: The number of files that had such changes.
-    func losePower(_ random: inout SeededRandom) throws -> Int {
-        var count = 0
+    /// - Returns: The numbers of such names and files.
+    func losePower(_ random: inout SeededRandom) throws -> (names: Int, files: Int) {
+        var lost = (names: SimulatedSystem.takeBackNames(of: self.machine, percent: random.pick([50, 100])), files: 0)
         for file in self.files {
-            let changes = self.changes(of: file)
-            guard !changes.isEmpty else { continue }
+            let journal = self.journal(of: file)
+            guard !journal.changes.isEmpty else { continue }
             let (seed, isTorn) = (random.next(), random.once(in: 2))
-            let content = self.content(of: file, changes) { sector in
+            let content = self.content(of: file, journal) { sector in
                 var random = SeededRandom(seed: seed &+ UInt64(sector + 1))
-                return isTorn ? random.below(changes.count + 1) : 0
+                return isTorn ? random.below(journal.changes.count + 1) : 0
             }
             try content.write(to: URL(filePath: file))
-            count += 1
+            lost.files += 1
         }
         try Self.empty(self.journals)
-        return count
+        return lost
     }
 
+    /// Makes all names durable, so that a fault can change them too.
+    func settle() { SimulatedSystem.takeBackNames(of: self.machine, percent: 0) }
+
     /// Replaces the disk with an empty one.
-    func erase() throws { for folder in [self.path, self.journals] { try Self.empty(folder) } }
+    func erase() throws {
+        self.settle()
+        for folder in [self.path, self.journals] { try Self.empty(folder) }
+    }
 
     private static func empty(_ folder: String) throws {
         try FileManager.default.removeItem(atPath: folder)

@@ -12,7 +12,7 @@ struct SimulatedOperator {
         var random = SeededRandom(seed: seed)
         let calm = Duration.seconds(random.pick([1, 4, 15]))
         while !self.cluster.run.isOver {
-            try await Task.sleep(for: random.duration(upTo: calm))
+            try await self.cluster.run.rest(random.duration(upTo: calm))
             // All members can be down.
             guard let sessions = try? await self.client.cluster.sessions().sessions, !sessions.isEmpty else { continue }
             let locks = sessions.filter(\.holdsWriteLock).map { [$0.member, $0.database] }

@@ -30,7 +30,7 @@ extension SimulatedRun {
     func keepLedger(_ client: DqliteClient, seed: UInt64) async throws -> Int {
         let (site, files) = (self.cluster.backupSite, FileManager.default)
         var (random, step, isDown, wasWhole) = (SeededRandom(seed: seed), 1, false, false)
-        while !self.run.isOver {
+        while !self.run.isOver, self.cluster.plan.loads.contains(.ledger) {
             if (try? await self.commit(step, client)) != nil { step += 1 }
             if random.once(in: 40) { _ = try? await client.database(named: Self.ledger).execute("VACUUM") }
             if random.once(in: isDown ? 12 : 60) {
@@ -39,8 +39,9 @@ extension SimulatedRun {
                 try files.moveItem(atPath: site + (isDown ? "" : ".gone"), toPath: site + (isDown ? ".gone" : ""))
             }
             if step.isMultiple(of: 3) { try? await self.checkLastState(wasWhole: &wasWhole) }
-            try await Task.sleep(for: random.duration(upTo: .seconds(2)))
+            try await self.run.rest(random.duration(upTo: .seconds(2)))
         }
+        while !self.run.isOver { try await self.run.rest(.seconds(60)) }
         if isDown { try files.moveItem(atPath: site + ".gone", toPath: site) }
         await self.require("the ledger cannot be written") { try await self.commit(step, client) }
         return step
@@ -204,17 +205,9 @@ extension SimulatedCluster {
     /// The parent of the directory of the continuous backup.
     nonisolated var backupSite: String { self.directory + "/site" }
 
-    func setWrongTime(on numbers: [Int], _ random: inout SeededRandom) {
-        let seconds = random.pick([0, 3, 600, 7200, 31_536_000]) * random.pick([-1, 1])
-        self.trace("the time of day of nodes \(numbers) is \(seconds) s ahead")
-        for number in numbers { SimulatedSystem.setTimeOfDay(of: number, aheadBy: .seconds(seconds)) }
-    }
-
     /// Makes the storage slow or full, or leaves the nodes no space for the pages of a round.
-    func disturbBackup(_ random: inout SeededRandom) async throws {
-        let (duration, fault) = (
-            Duration.seconds(random.below(30)), random.pick([FlakyStorage.Fault.slow, .full, nil])
-        )
+    func disturbBackup(for duration: Duration, _ random: inout SeededRandom) async throws {
+        let fault = random.pick([FlakyStorage.Fault.slow, .full, nil])
         self.trace(
             "\(fault.map { "the storage of the backup is \($0)" } ?? "the disks are small") for \(duration.text)")
         if fault == nil { for number in self.wanted { self.fillDisk(of: number, leaving: 200 << 20) } }

@@ -40,8 +40,7 @@ extension SimulatedRun {
         await self.require("a database cannot be created") {
             try await client.database(named: name).execute(Self.filling(200_000))
         }
-        // The longest time until a checkpoint.
-        await pause(.seconds(35))
+        await pause(self.cluster.plan.checkpointTime)
         if random.once(in: 2) { try await self.surviveLastCopyOnLaggingNode(of: name, client, &random) }
         for number in await self.cluster.wanted {
             await self.cluster.damage(number, Damage(way: .changed, file: .database, seed: seed), name)
@@ -115,8 +114,7 @@ extension SimulatedRun {
                 ])
             }
         }
-        // The longest time until a checkpoint.
-        await pause(.seconds(35))
+        await pause(self.cluster.plan.checkpointTime)
     }
 
     private static func filling(_ size: Int) -> DqliteQuery {

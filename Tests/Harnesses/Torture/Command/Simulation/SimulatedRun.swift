@@ -20,14 +20,15 @@ struct SimulatedRun: Sendable {
     init(seed: UInt64, duration: Duration?, directory: String) throws {
         self.seed = seed
         self.cluster = try SimulatedCluster(seed: seed, duration: duration, directory: directory)
-        self.workloads = try self.cluster.run.workloads()
+        let databases = self.cluster.plan.loads.map { "\($0).db" }
+        self.workloads = try self.cluster.run.workloads().filter { databases.contains($0.database) }
         self.files = ReadFiles(journal: directory + "/remote.")
     }
 
     /// Returns at the end of the run, or at its first violation.
     func perform() async throws {
         self.cluster.trace("\(self.cluster.plan)")
-        await self.cluster.restoreNetwork()
+        self.cluster.connectMachines()
         await self.cluster.restoreDisks()
         let client = DqliteClient(configuration: self.cluster.configuration(Self.marks), logger: self.cluster.logger)
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -41,18 +42,20 @@ struct SimulatedRun: Sendable {
     }
 
     private func finish() async -> Never {
-        let situations = await self.cluster.situations
+        let (situations, faults) = await (self.cluster.situations, self.cluster.faults)
         for number in SimulatedCluster.numbers { await self.cluster.kill(number) }
         for violation in self.run.violations.dropFirst() { self.cluster.trace("further violation: \(violation)") }
         let counts = Dictionary(uniqueKeysWithValues: situations.map { ($0.rawValue, $1) })
         SeedResult(
             violation: self.run.violations.first?.description.replacing(self.cluster.directory, with: ""),
-            situations: counts, responses: self.run.responses, time: self.run.clock.now, digest: SimulatedSystem.digest
+            situations: counts, faults: Dictionary(uniqueKeysWithValues: faults.map { ($0.rawValue, $1) }),
+            responses: self.run.responses, time: self.run.clock.now, digest: SimulatedSystem.digest
         ).save(in: self.cluster.directory)
         exit(0)
     }
 
     private func proceed(_ client: DqliteClient) async throws {
+        let plan = self.cluster.plan
         let schemas =
             self.workloads.map { ($0.database, $0.schema) }
             + [(ReadClient.database, ReadClient.schema), (Self.marks, "CREATE TABLE IF NOT EXISTS mark (text)")]
@@ -65,42 +68,52 @@ struct SimulatedRun: Sendable {
             let reader = try ReadClient(
                 await client.database(named: ReadClient.database), copy: SimulatedCluster.numbers.count,
                 nodes: SimulatedCluster.numbers.count, files: self.files, run: self.run)
-            readers.addTask { await reader.run(seed: self.seed) }
+            if plan.loads.contains(.reads) { readers.addTask { await reader.run(seed: self.seed) } }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for (number, workload) in self.workloads.enumerated() {
                     let own = WorkloadClient(
                         number: number + 1, client: try await client.database(named: workload.database))
                     group.addTask { await own.run(workload, seed: self.seed, run: self.run) }
                 }
-                group.addTask { await self.generatedSQL.perform(seed: self.seed &* 43) }
-                for number in 1...3 { group.addTask { try await self.runTenant(number, client) } }
-                group.addTask {
-                    try await SimulatedOperator(client: client, cluster: self.cluster).run(seed: ~self.seed)
+                if plan.loads.contains(.sql) {
+                    group.addTask { await self.generatedSQL.perform(seed: self.seed &* 43) }
                 }
-                group.addTask { while !self.run.isOver { try await self.checkDurability(client) } }
+                for number in 1...3 where plan.loads.contains(.tenants) {
+                    group.addTask { try await self.runTenant(number, client) }
+                }
+                if plan.loads.contains(.sessions) {
+                    group.addTask {
+                        try await SimulatedOperator(client: client, cluster: self.cluster).run(seed: ~self.seed)
+                    }
+                }
+                if plan.loads.contains(.marks) {
+                    group.addTask { while !self.run.isOver { try await self.checkDurability(client) } }
+                }
                 try await self.injectFaults(client)
                 try Data().write(to: URL(filePath: self.files.endOfWrites))
                 self.run.isOver = true
                 try await group.waitForAll()
             }
-            try await self.checkReads(client)
+            await self.requireCompleteJournals()
+            if plan.loads.contains(.reads) { try await self.checkReads(client) }
         }
         try await self.checkHistories(client)
         await self.checkBackups()
         var random = SeededRandom(seed: self.seed &* 37)
         var last = try await transactions
-        if self.cluster.plan.hasOrdeals { try await self.surviveBadDaysOfBackup(client, after: &last, &random) }
+        if plan.ordeals.contains(.badDaysOfBackup) {
+            try await self.surviveBadDaysOfBackup(client, after: &last, &random)
+        }
         try await self.checkContinuousBackup(upTo: last)
-        guard self.cluster.plan.hasOrdeals else { return }
-        if random.once(in: 3) {
+        if plan.ordeals.contains(.fullDisks) {
             try await self.surviveFullDisks(client, &random)
             await self.requireRecovery()
         }
-        if random.once(in: 4), await self.cluster.repairsSingleDatabases {
+        if plan.ordeals.contains(.lostDatabase), await self.cluster.repairsSingleDatabases {
             try await self.surviveLossOfDatabase(client, &random)
             await self.requireRecovery()
         }
-        if random.once(in: 6) { try await self.surviveLossOfOthers(client, &random) }
+        if plan.ordeals.contains(.lossOfOthers) { try await self.surviveLossOfOthers(client, &random) }
     }
 
     /// Repeats a closure until it succeeds, and reports a violation if that takes too long.
@@ -146,8 +159,8 @@ struct SimulatedRun: Sendable {
         }
         self.cluster.trace("all faults have ended")
         await self.requireRecovery()
-        guard plan.hasOrdeals else { return }
-        for _ in 0..<random.below(3) {
+        guard plan.ordeals.contains(.lastingFault) else { return }
+        for _ in 0...random.below(2) {
             try await self.surviveLastingFault(client, &random)
             await self.requireRecovery()
         }
@@ -201,9 +214,16 @@ struct SimulatedRun: Sendable {
         }
     }
 
+    /// Waits until the clients in the nodes' processes have ended their last calls.
+    private func requireCompleteJournals() async {
+        await self.require("the clients of a node do not end") {
+            for machine in await self.cluster.machines.values where machine.isWanted && machine.hasClients {
+                _ = try Data(contentsOf: URL(filePath: ReadFiles(journal: machine.journals.last!).complete))
+            }
+        }
+    }
+
     private func checkReads(_ client: DqliteClient) async throws {
-        // The clients in the nodes' processes must end their last calls.
-        await pause(.seconds(10))
         try await self.requireObservers(on: await self.cluster.wanted, client)
         let processes = try await ([self.files] + self.journals.map { ReadFiles(journal: $0) }).map { files in
             let paths = [files.calls, files.results].filter { FileManager.default.fileExists(atPath: $0) }
@@ -257,10 +277,14 @@ extension SimulatedCluster {
         guard self.losses == losses else { return }
         self.count(.checkedDisks)
         var holders: [Int] = []
-        for number in Self.numbers where holders.count < 2 {
-            let machine = self.machines[number]!
-            // The fault has destroyed that copy in advance.
-            if machine.lacksLogFile || machine.disk.hasDurably(mark, inDatabase: name) { holders.append(number) }
+        for quickly in [true, false] {
+            for number in Self.numbers where holders.count < 2 && !holders.contains(number) {
+                // The fault has destroyed that copy in advance.
+                let isExcused = self.machines[number]!.lacksLogFile
+                if isExcused || self.machines[number]!.disk.hasDurably(mark, inDatabase: name, quickly: quickly) {
+                    holders.append(number)
+                }
+            }
         }
         if holders.count < 2 { self.report(.lost, "an acknowledged write is durable only on the nodes \(holders)") }
     }

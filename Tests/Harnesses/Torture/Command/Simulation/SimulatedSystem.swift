@@ -9,11 +9,13 @@ enum SimulatedSystem {
         return unsafeBitCast(address, to: Function.self)
     }
 
-    /// Foundation takes a hundred times as long for this, and Swift does not import `memmem`.
-    static func finds(_ text: String, in data: Data) -> Bool {
+    /// Returns the offset of a text. Foundation takes a hundred times as long, and Swift does not import `memmem`.
+    static func find(_ text: String, in data: Data) -> Int? {
         let search: @convention(c) (UnsafeRawPointer?, Int, UnsafePointer<CChar>, Int) -> UnsafeRawPointer? =
             Self.function("memmem")
-        return data.withUnsafeBytes { search($0.baseAddress, $0.count, text, text.utf8.count) != nil }
+        return data.withUnsafeBytes { bytes in
+            search(bytes.baseAddress, bytes.count, text, text.utf8.count).map { $0 - bytes.baseAddress! }
+        }
     }
 
     private static func nanoseconds(_ duration: Duration) -> Int64 { Int64(duration / .nanoseconds(1)) }
@@ -78,5 +80,31 @@ enum SimulatedSystem {
     static func slowDisk(of machine: Int, syncTime: Duration, hangingFor hang: Duration = .zero) {
         let call: @convention(c) (CInt, Int64, Int64) -> Void = Self.function("simulated_slow_disk")
         call(CInt(machine), Self.nanoseconds(syncTime), Self.nanoseconds(hang))
+    }
+
+    /// The calls of a disk that can fail.
+    enum Call: CInt, CaseIterable { case read, write, sync }
+
+    /// Lets one in so many calls fail, or none if `count` is 0.
+    ///
+    /// - Returns: The number of such calls that have failed so far.
+    @discardableResult
+    static func fail(_ call: Call, of machine: Int, oneIn count: Int) -> Int {
+        let fail: @convention(c) (CInt, CInt, CInt) -> CInt = Self.function("simulated_fail_disk")
+        return Int(fail(CInt(machine), call.rawValue, CInt(count)))
+    }
+
+    /// Takes back each change of a name that is not durable with a chance, and makes the others durable.
+    ///
+    /// - Returns: The number of changes that were taken back.
+    @discardableResult
+    static func takeBackNames(of machine: Int, percent: Int) -> Int {
+        let call: @convention(c) (CInt, CInt) -> CInt = Self.function("simulated_take_back_names")
+        return Int(call(CInt(machine), CInt(percent)))
+    }
+
+    static func hasDurableName(_ path: String, on machine: Int) -> Bool {
+        let call: @convention(c) (CInt, UnsafePointer<CChar>) -> Bool = Self.function("simulated_has_durable_name")
+        return call(CInt(machine), path)
     }
 }

@@ -31,7 +31,7 @@ struct SimulatedTenant {
         while !self.cluster.run.isOver {
             try await self.step()
             _ = await self.read()
-            try await Task.sleep(for: self.random.duration(upTo: calm))
+            try await self.cluster.run.rest(self.random.duration(upTo: calm))
         }
     }
 
@@ -100,6 +100,7 @@ struct SimulatedTenant {
         do {
             version = try await self.client.value(DqliteQuery(unsafeSQL: Self.check), as: Int.self)
         } catch {
+            self.cluster.run.checkForUnverifiedPage(error)
             guard error.server?.message.contains("no such table") == true else { return false }
             version = 0
         }

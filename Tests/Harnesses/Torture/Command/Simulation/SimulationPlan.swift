@@ -1,20 +1,37 @@
 import TestSupport
+import TortureChecks
 
 /// The choices that a seed makes before its run begins.
+///
+/// Most seeds are dense: a few workloads meet many short faults of a few kinds. Some end with one ordeal. The others
+/// are long, and have all workloads, because only they reach the long timers.
 struct SimulationPlan: Sendable {
-    /// The kinds of faults. Each kind happens independently of the others.
-    enum Lane: String, CaseIterable { case processes, ambushes, network, lags, disks, data, transfers, clocks, backups }
+    enum Load: String, CaseIterable { case list, bank, set, reads, sql, tenants, sessions, marks, ledger }
+
+    /// Faults that do not end by themselves.
+    enum Ordeal: CaseIterable { case lastingFault, badDaysOfBackup, fullDisks, lostDatabase, lossOfOthers }
 
     /// The machines of the first voters.
     static let founders = 1...3
     /// The machines whose nodes join later: a standby and a voter.
     static let guests = 4...5
 
+    /// The faults of a lane follow each other. Each lane runs independently of the others.
+    private static let lanes: [[Fault.Kind]] = [
+        [.kill, .powerFailure, .restart, .stop], [.ambush], [.partition, .flap, .delay], [.lag],
+        [.disk, .slowDisk, .hangingDisk], [.failingWrites, .failingSyncs], [.transfer], [.clock], [.storage],
+    ]
+    /// These faults cost a copy, so each waits until the cluster is whole.
+    private static let laneOfData: [Fault.Kind] = [.wipe, .damage, .spreadDamage, .failingReads, .membership]
+
+    let isDense: Bool
     let duration: Duration
-    let hasOrdeals: Bool
-    let lanes: [Lane]
+    let ordeals: [Ordeal]
+    let lanes: [[Fault.Kind]]
+    let loads: [Load]
     /// The longest pause between two faults of a lane.
     let calm: Duration
+    let longestFault: Duration
     /// The factor by which clients are slower than in a torture test.
     let pace: Int
     /// The version that the first processes support, or `nil` for the newest.
@@ -33,47 +50,70 @@ struct SimulationPlan: Sendable {
     let retention: Duration
     /// The time between these moments.
     let backupInterval: Duration
+    /// The longest time until a change has a checkpoint.
+    let checkpointTime: Duration
     /// The lines of the nodes' settings files.
     let settings: [String]
 
     /// The factor by which a time can be longer than a node measures.
     var clockError: Double { 1 / (1 - self.drift) }
 
-    /// - Parameter duration: The time with random faults. If it is given, the run has no ordeals.
+    /// - Parameter duration: The time with random faults. If it is given, the run has all workloads and no ordeals.
     init(seed: UInt64, duration: Duration?) {
         var random = SeededRandom(seed: seed)
-        let usual = Duration.seconds(random.pick([30, 60, 90]))
-        (self.duration, self.hasOrdeals) = (duration ?? usual, duration == nil)
-        self.lanes = Lane.allCases.filter { _ in random.chance(60) }
-        self.calm = .seconds(random.pick([2, 8, 25]))
-        self.pace = random.pick([60, 150, 400])
-        self.firstVersion = random.pick([nil, nil, nil, 3, 3, 2])
-        self.tenantSize = random.pick([100_000, 1_000_000, 6_000_000])
+        // Any 24 consecutive seeds have the same mix.
+        let position = duration == nil ? Int(seed % 24) : 1
+        let (isLong, risksData) = (position == 0, position % 6 == 3)
+        let ordeal = position % 4 == 2 ? (Ordeal.allCases + [.fullDisks])[position / 4] : nil
+        self.isDense = !isLong
+        let odds: [Ordeal: Int] = [.lastingFault: 67, .fullDisks: 33, .lostDatabase: 25, .lossOfOthers: 17]
+        self.ordeals = Ordeal.allCases.filter { isLong ? random.chance(odds[$0] ?? 100) : $0 == ordeal }
+        let seconds = isLong ? random.pick([30, 60, 90]) : ordeal != nil ? 8 : risksData ? 30 : 20
+        self.duration = duration ?? .seconds(seconds)
+
+        let lanes = random.some(of: Self.lanes, percent: isLong ? 60 : risksData ? 45 : 80)
+        let hasData = isLong ? random.chance(60) : risksData
+        self.lanes = (lanes + (hasData ? [Self.laneOfData] : [])).map { random.some(of: $0, percent: 75) }
+        let loads = random.some(of: Load.allCases, percent: isLong || duration != nil ? 100 : ordeal == nil ? 50 : 25)
+        let needed: Load? =
+            ordeal == .lastingFault ? .reads : ordeal == .badDaysOfBackup ? .ledger : risksData ? .marks : nil
+        self.loads = Load.allCases.filter { loads.contains($0) || $0 == needed }
+        self.calm = .seconds(random.pick(isLong ? [2, 8, 25] : [1, 2, 4]))
+        self.longestFault = .seconds(isLong ? 30 : random.pick([2, 4, 6]))
+        self.pace = random.pick(isLong ? [60, 150, 400] : [150, 400, 1000])
+
+        self.firstVersion = ordeal == .lostDatabase ? nil : random.pick([nil, nil, nil, nil, nil, 3, 3, 2])
+        self.tenantSize = random.pick([
+            100_000, isLong ? 6_000_000 : 100_000, 1_000_000, risksData ? 6_000_000 : 300_000,
+        ])
         self.logSize = random.pick([3, 3, 16]) << 20
         self.delay = .microseconds(random.pick([100, 1000, 10_000]))
         self.syncTime = .microseconds(random.pick([200, 3000, 30_000]))
         // With large segments, a full disk stops the databases before the log.
-        let (segmentSize, memory) = random.pick([(1, 4), (1, 16), (1, 256), (16, 2), (16, 4)])
-        self.hasLargeSegments = segmentSize > 1
+        self.hasLargeSegments = random.chance(ordeal == .lastingFault ? 67 : self.ordeals.isEmpty ? 10 : 40)
+        let (segmentSize, memory) = self.hasLargeSegments ? (16, random.pick([2, 4])) : (1, random.pick([4, 16, 256]))
         (self.hasEarlyResponses, self.drift) = (random.once(in: 3), random.pick([0, 0.001, 0.05, 0.05]))
-        self.retention = .seconds(random.pick([5, 30, 86400]))
+        self.retention = .seconds(random.pick([5, 30, ordeal == .badDaysOfBackup ? 30 : 86400]))
+        self.backupInterval = .seconds(random.pick([2, 2, isLong ? 10 : 1]))
+        let idleLimit = random.pick([1, 5, isLong ? 30 : 1])
+        self.checkpointTime = .seconds(idleLimit + 5)
         self.settings = [
             "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=\(segmentSize)MiB",
             "MEMORY_LIMIT=\(memory)MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
-            "CHECKPOINT_IDLE_LIMIT=\(random.pick([1, 5, 30]))s", "LEASES=\(random.pick(["yes", "yes", "no"]))",
+            "CHECKPOINT_IDLE_LIMIT=\(idleLimit)s", "LEASES=\(random.pick(["yes", "yes", "no"]))",
             "REPLACEMENT_DELAY=\(random.pick([3, 10, 60]))s", "UPGRADE_DELAY=2s",
+            "ELECTION_TIMEOUT=\(random.pick([500, 800, 800, 1200]))ms",
+            "BACKUP_INTERVAL=\(isLong || ordeal != nil ? 20 : 10)s",
             "BACKUP_RETENTION=\(self.retention.components.seconds)s",
             "EARLY_RESPONSES=\(self.hasEarlyResponses ? "yes" : "no")",
         ].map { "DQLITE_" + $0 }
-        self.backupInterval = .seconds(random.pick([2, 2, 10]))
     }
 }
 
 extension SeededRandom {
-    mutating func pick<Element>(_ elements: [Element]) -> Element { elements[self.below(elements.count)] }
-
-    /// Returns a duration up to a limit. Short ones are more likely.
-    mutating func duration(upTo limit: Duration) -> Duration {
-        limit / self.pick([1, 1, 4, 30]) * Double.random(in: 0...1, using: &self)
+    /// Returns each element with a chance, and at least one.
+    fileprivate mutating func some<Element>(of elements: [Element], percent: Int) -> [Element] {
+        let chosen = elements.filter { _ in self.chance(percent) }
+        return chosen.isEmpty ? [self.pick(elements)] : chosen
     }
 }

@@ -8,6 +8,7 @@ enum Situation: String, CaseIterable, Sendable {
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
     case smallDisks, lossOfLargeDisk, snapshotWithLostDatabase
     case ambiguousTime, lastWholeState, fullStorage, orderlyStop
+    case lostUnsyncedName, failedRead, failedWrite, failedSync, faultAfterMessage
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
@@ -18,15 +19,6 @@ enum Situation: String, CaseIterable, Sendable {
     /// A part of the message with which a node reports the situation.
     var message: String? {
         switch self {
-        case .ambush, .lostUnsyncedData, .powerFailureOfAll, .checkedDisks, .importedTenant, .deletedTenant,
-            .vacuumedTenant,
-            .checkedBackup, .restoredMoment, .damageOnSeveralNodes, .damageOnAllNodes, .lostDatabase, .lastingFault,
-            .fullDisksOfAll,
-            .lossOfOtherDisks, .unknownOutcome:
-            nil
-        case .endedSession, .endedWriter, .indexWithDefinitions: nil
-        case .smallDisks, .lossOfLargeDisk, .snapshotWithLostDatabase: nil
-        case .ambiguousTime, .lastWholeState, .fullStorage, .orderlyStop: nil
         case .expiredMoments: "Deleted old objects"
         case .unstoredChanges: "the last changes"
         case .keptGoodCopy: "keeps its good copy"
@@ -50,6 +42,7 @@ enum Situation: String, CaseIterable, Sendable {
         case .replacedData: "Moved this node's data aside"
         case .returnedVote: "has caught up and votes again"
         case .failedStorage: "Cannot store changes"
+        default: nil
         }
     }
 }

@@ -1,0 +1,19 @@
+package import Testing
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+extension Trait where Self == ConditionTrait {
+    /// Lets `scripts/test` run a test or a suite in real time, with real sockets. All others run in simulated time.
+    ///
+    /// - Parameter need: The thing that the simulated system lacks.
+    package static func realTime(_ need: Comment) -> Self { .disabled(if: getenv("SIMULATED_SEED") != nil, need) }
+
+    /// Marks the one test of a feature that shows with real sockets what the others check in simulated time.
+    package static var realSockets: Self { .realTime("real sockets") }
+}
