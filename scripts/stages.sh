@@ -18,6 +18,27 @@ stage() { # NAME COMMAND...: if the command fails, ends the script, or with KEEP
     fi
 }
 
+record_failures() { # FILE COMMAND...
+    local KEEP_GOING=yes failed_stages=
+    "${@:2}"
+    printf %s "$failed_stages" >"$1"
+}
+
+# Runs stages in the background, and keeps their output for `await_beside`.
+beside() { # COMMAND...
+    beside_log=$(mktemp)
+    record_failures "$beside_log.failed" "$@" </dev/null >"$beside_log" 2>&1 &
+    beside_process=$!
+}
+
+await_beside() {
+    wait "$beside_process" || true
+    cat "$beside_log"
+    failed_stages+=$(cat "$beside_log.failed" || echo "; the stages in the background")
+    rm -f "$beside_log" "$beside_log.failed"
+    if [ -n "$failed_stages" ] && [ "${KEEP_GOING:-no}" != yes ]; then end_stages; fi
+}
+
 end_stages() {
     echo "=== all: $(minutes_and_seconds $SECONDS)"
     if [ -n "$failed_stages" ]; then
