@@ -1,6 +1,7 @@
 import ArgumentParser
 import BenchmarkSupport
 import Foundation
+import NIOCore
 import NIOPosix
 
 /// `cluster-benchmark failover`: alternately kills the leaders of swift-dqlite and C dqlite.
