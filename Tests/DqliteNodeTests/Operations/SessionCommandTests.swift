@@ -71,7 +71,7 @@ struct SessionCommandTests {
     }
 
     #if TLS
-        @Test func onlyAdministratorsSeeAndEndSessions() async throws {
+        @Test(.realTime("computing that takes time")) func onlyAdministratorsSeeAndEndSessions() async throws {
             try await PrintedCluster.with { cluster in
                 func options(_ name: String) -> String {
                     "--tls-certificate tls/\(name).crt --tls-key tls/\(name).key --tls-ca tls/ca.crt"

@@ -167,6 +167,7 @@ import Testing
         try await RepairCluster.with { cluster in
             try await cluster.stop(3)
             try await Self.fillLog(of: cluster)
+            try await cluster.waitForFiles(of: [1, 2], names: ["test"])
             for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
             try await cluster.verify()
             try await cluster.nodes.start(3)
