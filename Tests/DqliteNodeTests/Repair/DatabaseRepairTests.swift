@@ -8,6 +8,7 @@ import Foundation
 import Logging
 import NodeProcess
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -163,11 +164,10 @@ import Testing
         }
     }
 
-    @Test func snapshotDoesNotDestroyTheLastGoodCopy() async throws {
+    @Test(.realTime("writes that take time")) func snapshotDoesNotDestroyTheLastGoodCopy() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.stop(3)
             try await Self.fillLog(of: cluster)
-            try await cluster.waitForFiles(of: [1, 2], names: ["test"])
             for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
             try await cluster.verify()
             try await cluster.nodes.start(3)
