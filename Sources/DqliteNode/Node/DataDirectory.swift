@@ -48,19 +48,19 @@ package final class DataDirectory: Sendable {
     }
 
     /// Locks the directory, and creates it if it is missing.
-    init(path: String) throws(DqliteNodeError) {
+    init(path: String, sync: (String) throws -> Void = SnapshotFiles.syncDirectory) throws(DqliteNodeError) {
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else {
             // Creating the parents would hide a volume that is not mounted.
             let advice = errno == ENOENT ? "; create its parent directory, or mount its volume" : ""
             let reason = lastSystemError()
             throw DqliteNodeError(.dataDirectory, "cannot create the directory \(path): \(reason)\(advice)")
         }
-        // A new name is durable only after its directory is synced. The node may have no right to read that directory,
-        // if an administrator has created the data directory in it.
+        // A new name is durable only after its directory is synced. If an administrator has created the data directory,
+        // its parent may be closed to the node, or on a read-only file system that has no syncs.
         do {
-            if access(path + "/..", R_OK) == 0 { try SnapshotFiles.syncDirectory(path + "/..") }
+            try sync(path + "/..")
         } catch {
-            throw DqliteNodeError(.dataDirectory, "\(error)")
+            if access(path + "/..", R_OK | W_OK) == 0 { throw DqliteNodeError(.dataDirectory, "\(error)") }
         }
         let descriptor = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {

@@ -59,6 +59,26 @@ struct DataDirectoryTests {
         }
     }
 
+    @Test func reportsFailedSyncOfItsName() throws {
+        try withTemporaryDirectory { path in
+            let error = try #require(throws: DqliteNodeError.self) {
+                try DataDirectory(path: path + "/data") { _ in throw POSIXError(.EIO) }
+            }
+            #expect(error.code == .dataDirectory)
+        }
+    }
+
+    /// The root file system of some containers is read-only, and has no syncs.
+    @Test func opensBelowParentThatItCannotChange() throws {
+        try withTemporaryDirectory { path in
+            try #require(mkdir(path + "/data", 0o700) == 0 && chmod(path, 0o500) == 0)
+            defer { chmod(path, 0o700) }
+            let directory = try? DataDirectory(path: path + "/data") { _ in throw POSIXError(.EINVAL) }
+            // Root can change any folder.
+            #expect((directory != nil) == (geteuid() != 0))
+        }
+    }
+
     @Test func locksDirectory() throws {
         try withTemporaryDirectory { path in
             let first = try DataDirectory(path: path)
