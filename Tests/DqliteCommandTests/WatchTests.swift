@@ -72,7 +72,7 @@ struct WatchTests {
         let status = [Node.program, "status", "--members", cluster.address]
         var report = ""
         while report.components(separatedBy: " voter ").count != 3 || !report.contains(" leader ") {
-            try Task.checkCancellation()
+            try await Task.sleep(for: .seconds(1))
             let ended = try await cluster.run(status)
             if ended.status == 0 { report = ended.output }
         }

@@ -68,11 +68,8 @@ struct OutboxClusterTests {
     ) async throws {
         switch fault {
         case .transfer:
-            // A transfer times out on a busy machine.
-            try await eventually {
-                try? await cluster.node(leader)?.transferLeadership()
-                return try await cluster.leader() != leader
-            }
+            try await #require(cluster.node(leader)).transferLeadership()
+            #expect(try await cluster.leader() != leader)
         case .lock:
             try await copy.withTransaction(retry: .ifNotCommitted, options: .patient) { _ in
                 try await Task.sleep(for: Self.callTimeout * 1.4)

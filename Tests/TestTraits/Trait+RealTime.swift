@@ -11,6 +11,8 @@ package import Testing
 extension Trait where Self == ConditionTrait {
     /// Lets `scripts/test` run a test or a suite in real time, with real sockets. All others run in simulated time.
     ///
+    /// The test only declines the simulated process. `scripts/run-tests` then starts it in an ordinary one.
+    ///
     /// - Parameter need: The thing that the simulated system lacks.
     package static func realTime(_ need: Comment) -> Self { .disabled(if: getenv("SIMULATED_SEED") != nil, need) }
 

@@ -73,26 +73,11 @@ extension DqliteTestCluster {
         }
     }
 
-    /// Returns a status to which all members have contributed. A busy machine can miss the time limit of the survey.
+    /// Returns a status to which all members have contributed.
     func status() async throws -> DqliteClusterStatus {
-        while true {
-            try Task.checkCancellation()
-            let status = try? await DqliteCluster(members: self.addresses, logger: Self.quiet).status()
-            if let status, status.members.allSatisfy({ $0.version != nil }) { return status }
-        }
-    }
-}
-
-extension DqliteClient {
-    /// Replaces a database with a file. An import begins with a survey too.
-    func replace(_ name: String, with file: String) async throws {
-        while true {
-            do {
-                return try await self.importDatabase(named: name, from: file, replacing: true)
-            } catch {
-                guard error.code == .connectFailed, !Task.isCancelled else { throw error }
-            }
-        }
+        let status = try await DqliteCluster(members: self.addresses, logger: Self.quiet).status()
+        try #require(status.members.allSatisfy { $0.version != nil })
+        return status
     }
 }
 

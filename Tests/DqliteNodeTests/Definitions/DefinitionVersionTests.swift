@@ -179,7 +179,7 @@ import Testing
             }
             try await SampleDefinitions.withNode(version: nil) { cluster in
                 try await cluster.withClient(logger: Logger(label: "test") { _ in log }) { client in
-                    try await client.replace("test", with: file)
+                    try await client.importDatabase(named: "test", from: file, replacing: true)
                 }
             }
             #expect(names() == ["the collation sorted, the function fold"])
@@ -199,7 +199,7 @@ import Testing
                 try await cluster.withClient { client in
                     try await self.expectRefusal(client) { "not checked with version 2 of \($0)" }
                     let error = await #expect(throws: DqliteError.self) {
-                        try await client.replace("other", with: file)
+                        try await client.importDatabase(named: "other", from: file, replacing: true)
                     }
                     #expect(error?.server?.message.contains("other functions or collations") == true)
                     let warnings = try await cluster.status().members[0].definitionWarnings
@@ -210,7 +210,7 @@ import Testing
                 // The check shows that the file matches this node, so the import replaces the record.
                 try await cluster.restart(1, version: 1)
                 try await cluster.withClient { client in
-                    try await client.replace("test", with: file)
+                    try await client.importDatabase(named: "test", from: file, replacing: true)
                     try await self.expectIntact(client)
                 }
             }
@@ -229,7 +229,7 @@ import Testing
                     #expect(try await client.failure(of: schema) == "")
                     try await client.withConnection { connection in
                         try await connection.execute("BEGIN")
-                        try await client.replace("test", with: folder + "/app.db")
+                        try await client.importDatabase(named: "test", from: folder + "/app.db", replacing: true)
                         try await connection.execute("SELECT count(*) FROM sqlite_schema")
                         let failure = try await connection.failure(of: "UPDATE t SET a = 'c'")
                         #expect(failure.contains("not checked with version 2 of the function fold"), "\(failure)")
@@ -308,7 +308,7 @@ import Testing
                 try await cluster.withClient { client in
                     #expect(try await client.texts("SELECT fold('Ä')") == ["ä"])
                     #expect(try await client.failure(of: SampleDefinitions.schema).contains("raise the version"))
-                    try await client.replace("test", with: folder + "/app.db")
+                    try await client.importDatabase(named: "test", from: folder + "/app.db", replacing: true)
                     #expect(try await client.failure(of: "REINDEX").contains("raise the version"))
                     try await self.expectRefusal(client) { "not checked with version 1 of \($0)" }
                 }

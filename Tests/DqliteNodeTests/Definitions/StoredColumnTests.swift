@@ -29,14 +29,16 @@ import Testing
             try await SampleDefinitions.withNode(version: 2) { cluster in
                 try await cluster.withClient { client in
                     let error = await #expect(throws: DqliteError.self) {
-                        try await client.replace("test", with: person)
+                        try await client.importDatabase(named: "test", from: person, replacing: true)
                     }
                     #expect(error?.server?.message.contains(Self.problem) == true, "\(error as Any)")
-                    try await client.replace("test", with: numbers)
+                    try await client.importDatabase(named: "test", from: numbers, replacing: true)
                     #expect(try await client.failure(of: "INSERT INTO numbers VALUES ('2')") == "")
                 }
                 try await cluster.restart(1, version: 1)
-                try await cluster.withClient { try await $0.replace("test", with: person) }
+                try await cluster.withClient {
+                    try await $0.importDatabase(named: "test", from: person, replacing: true)
+                }
             }
         }
     }

@@ -206,11 +206,8 @@ struct SessionAdministrationTests {
             try await holder.execute("BEGIN IMMEDIATE; INSERT INTO t\nVALUES ('literal')")
             let message = "A writer has timed out, because this session holds the write lock"
             let options = DqliteCallOptions(timeout: isTimeoutOfClient ? .milliseconds(100) : .seconds(100))
-            // On a busy machine, the client can give up before its request waits.
-            while log.lines(message).isEmpty {
-                let error = await Self.error { try await waiter.execute("DELETE FROM t", options: options) }
-                try #require(error != nil && !String(reflecting: error).contains("literal"))
-            }
+            let error = await Self.error { try await waiter.execute("DELETE FROM t", options: options) }
+            #expect(error != nil && !String(reflecting: error).contains("literal"))
             let line = try await log.line(message)
             #expect(line["dqlite.statement"] == #""INSERT INTO t VALUES (\'literal\')""#)
             #expect(line["dqlite.idle"] != nil && line["dqlite.lock_held"] != nil)

@@ -8,7 +8,6 @@ import Foundation
 import Logging
 import NodeProcess
 import Synchronization
-import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -164,10 +163,11 @@ import Testing
         }
     }
 
-    @Test(.realTime("writes that take time")) func snapshotDoesNotDestroyTheLastGoodCopy() async throws {
+    @Test func snapshotDoesNotDestroyTheLastGoodCopy() async throws {
         try await RepairCluster.with { cluster in
-            try await cluster.stop(3)
-            try await Self.fillLog(of: cluster)
+            try await cluster.stop(1, 2, 3)
+            for id: UInt64 in 1...2 { try await cluster.nodes.start(id) { $0.smallLogSize = 3 << 20 } }
+            try await Self.fillLog(of: cluster, rows: Self.rowsBeyondCache)
             for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
             try await cluster.verify()
             try await cluster.nodes.start(3)

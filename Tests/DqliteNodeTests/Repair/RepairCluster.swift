@@ -74,8 +74,9 @@ struct RepairCluster {
         for id in ids {
             for name in names {
                 let dump = try await #require(self.nodes.node(id)).dump(database: name)
+                let bytes = dump.withUnsafeReadableBytes { Data($0) }
                 let file = URL(filePath: self.directory(id) + "/databases/" + name)
-                try await self.wait { (try? Data(contentsOf: file))?.elementsEqual(dump.readableBytesView) == true }
+                try await self.wait { (try? Data(contentsOf: file)) == bytes }
             }
         }
     }

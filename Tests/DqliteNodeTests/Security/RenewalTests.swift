@@ -92,8 +92,7 @@
         }
 
         /// BoringSSL does not verify the certificate of a session that a client resumes.
-        @Test(.realTime("a client of OpenSSL"), arguments: ["-tls1_2", "-tls1_3"])
-        func expiredClientCannotResumeItsSession(version: String) async throws {
+        @Test(.realTime("a client of OpenSSL")) func expiredClientCannotResumeItsSession() async throws {
             try await SecureNode.with { node in
                 try await PrintedCluster.with { shell in
                     /// Asks for the leader in the dqlite encoding. Returns `true` if the node responds.
@@ -104,23 +103,21 @@
                             rm -f response ended
                             { printf '\(word)\(word)\(word)'
                               until [ -s response -o -e ended ]; do sleep 0.02; done; } |
-                            { openssl s_client -quiet -no_ign_eof \(version) -connect \(node.running.address) \
+                            { openssl s_client -quiet -no_ign_eof -connect \(node.running.address) \
                             \(options) >response; touch ended; }; test -s response
                             """
                         ).status == 0
                     }
-                    var lifetime = 1.0
-                    var tls: DqliteTLSConfiguration
-                    // On a busy machine, the certificate can expire before the first handshakes end.
-                    repeat {
-                        lifetime *= 2
-                        try #require(lifetime < 100)
-                        tls = try node.authority.issue("app", days: -1...(lifetime / 86400))
-                        _ = try await isServed("-cert \(tls.certificate) -key \(tls.key) -sess_out session")
-                    } while try await !isServed("-sess_in session")
+                    let tls = try node.authority.issue("app", days: -1...(8.0 / 86400))
+                    let versions = ["tls1_2", "tls1_3"]
+                    for version in versions {
+                        let identity = "-cert \(tls.certificate) -key \(tls.key)"
+                        try #require(try await isServed("-\(version) \(identity) -sess_out \(version)"))
+                        try #require(try await isServed("-\(version) -sess_in \(version)"))
+                    }
                     while await node.failure(tls).isEmpty { try await Task.sleep(for: .milliseconds(100)) }
                     try await Task.sleep(for: .seconds(1))  // Certificates count whole seconds.
-                    #expect(try await !isServed("-sess_in session"))
+                    for version in versions { #expect(try await !isServed("-\(version) -sess_in \(version)")) }
                 }
             }
         }

@@ -79,7 +79,7 @@ struct Cluster: Sendable {
         }
         for node in self.nodes {
             if let alarm = DamageAlarms.lines(in: node.process.errors).first {
-                throw Failure("\(node.name) has reported damage: \(alarm)")
+                throw HarnessFailure("\(node.name) has reported damage: \(alarm)")
             }
         }
     }

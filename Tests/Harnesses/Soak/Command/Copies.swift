@@ -31,7 +31,8 @@ struct Copies {
             try await self.checkMain(in: self.path, "the copy of \(node.name)", from: steps, inFlight: 0)
             let names = try await self.connected(to: node) { try await $0.databaseNames() }
             guard names.sorted() == ([SoakRun.database] + tenants.map(\.name)).sorted() else {
-                throw Failure("\(node.name) has the databases \(names), but the tenants are \(tenants.map(\.name))")
+                throw HarnessFailure(
+                    "\(node.name) has the databases \(names), but the tenants are \(tenants.map(\.name))")
             }
             for tenant in tenants {
                 try await self.save(tenant.name, of: node)
@@ -47,7 +48,7 @@ struct Copies {
         let directory = self.run.cluster.backupDirectory
         let files = try FileManager.default.subpathsOfDirectory(atPath: directory)
             .filter { $0.hasSuffix("Z/\(SoakRun.database).db") }
-        guard !files.isEmpty else { throw Failure("the nodes have saved no backup in \(directory)") }
+        guard !files.isEmpty else { throw HarnessFailure("the nodes have saved no backup in \(directory)") }
         for file in files {
             try await self.checkMain(
                 in: directory + "/" + file, "the backup \(file)", from: Array(repeating: 0, count: Model.writers))
@@ -68,7 +69,7 @@ struct Copies {
         try await self.checkMain(in: self.path, "the newest moment", from: self.run.tally.steps, inFlight: 0)
         let list = try await restore(["--list"])
         guard let oldest = list.firstMatch(of: /oldest +(\S+)/)?.1, !list.contains("missing") else {
-            throw Failure("the continuous backup has gaps: \(list)")
+            throw HarnessFailure("the continuous backup has gaps: \(list)")
         }
         _ = try await restore(["--time", String(oldest), "--all", cluster.directory + "/oldest"])
         try await self.checkMain(
@@ -78,7 +79,7 @@ struct Copies {
         let rounds = try FileManager.default.subpathsOfDirectory(atPath: cluster.continuousBackup)
             .count { $0.contains("/rounds/") && !$0.contains(".") }
         guard rounds <= Cluster.retention * 2 / 10 + 12 else {
-            throw Failure("the continuous backup has \(rounds) rounds")
+            throw HarnessFailure("the continuous backup has \(rounds) rounds")
         }
     }
 
@@ -132,10 +133,10 @@ struct Copies {
         let result = await onOwnThread {
             Result {
                 let problems = try runSQLite("PRAGMA integrity_check", in: path)
-                guard problems == ["ok"] else { throw Failure("\(problems.prefix(5))") }
+                guard problems == ["ok"] else { throw HarnessFailure("\(problems.prefix(5))") }
                 try body { try runSQLite($0, in: path) }
             }
         }
-        if case .failure(let error) = result { throw Failure("\(name) is wrong: \(error)") }
+        if case .failure(let error) = result { throw HarnessFailure("\(name) is wrong: \(error)") }
     }
 }

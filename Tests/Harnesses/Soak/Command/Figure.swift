@@ -39,7 +39,9 @@ struct Figure: Hashable {
     static func measure(_ cluster: Cluster) throws -> [Figure: Double] {
         var figures: [Figure: Double] = [:]
         for (owner, id) in cluster.nodes.map({ ($0.name, $0.process.id) }) + [("the clients", getpid())] {
-            guard let memory = ProcessFigures.memory(of: id) else { throw Failure("cannot read /proc/\(id)/status") }
+            guard let memory = ProcessFigures.memory(of: id) else {
+                throw HarnessFailure("cannot read /proc/\(id)/status")
+            }
             // The other resident memory holds files, which the system can drop at any time.
             figures[Figure(kind: .memory, owner: owner)] = Double(memory.anonymous) / Self.mebibyte
             for (kind, folder) in [(Kind.descriptors, "fd"), (.threads, "task")] {

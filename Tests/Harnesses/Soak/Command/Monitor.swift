@@ -1,5 +1,6 @@
 import BenchmarkSupport
 import Foundation
+import NodeProcess
 import SoakChecks
 
 /// Samples the figures of a run, prints them every minute, and judges them at the end.
@@ -93,6 +94,6 @@ actor Monitor {
                     "\(figure.name) keeps growing: \(growth.levels.map(figure.text).joined(separator: ", "))")
             }
         }
-        if !problems.isEmpty { throw Failure(problems.joined(separator: "\n        ")) }
+        if !problems.isEmpty { throw HarnessFailure(problems.joined(separator: "\n        ")) }
     }
 }

@@ -1,4 +1,5 @@
 import DqliteClient
+import NodeProcess
 import SoakChecks
 import TestSupport
 
@@ -14,7 +15,9 @@ struct Operator {
             try await Task.sleep(for: .seconds(1))
             let list = try await self.run.tally.retrying { try await cluster.sessions() }
             let locks = list.sessions.filter(\.holdsWriteLock).map { [$0.member, $0.database] }
-            guard Set(locks).count == locks.count else { throw Failure("two sessions hold one write lock: \(list)") }
+            guard Set(locks).count == locks.count else {
+                throw HarnessFailure("two sessions hold one write lock: \(list)")
+            }
             self.run.tally.record(.sessionList)
             guard !list.sessions.isEmpty, random.once(in: 5) else { continue }
             let busy = list.sessions.filter { $0.isRunning || $0.isInTransaction }
@@ -22,7 +25,9 @@ struct Operator {
             let id = candidates[random.below(candidates.count)].id
             try await self.run.tally.retrying { _ = try await cluster.endSession(id) }
             let rest = try await self.run.tally.retrying { try await cluster.sessions() }
-            if rest.sessions.contains(where: { $0.id == id }) { throw Failure("the session \(id) has not ended") }
+            if rest.sessions.contains(where: { $0.id == id }) {
+                throw HarnessFailure("the session \(id) has not ended")
+            }
         }
     }
 }

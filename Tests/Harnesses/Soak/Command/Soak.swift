@@ -65,16 +65,11 @@ struct Soak: AsyncParsableCommand {
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await body() }
-            group.addTask { for await signal in signals { throw Failure("the run was interrupted by \(signal)") } }
+            group.addTask {
+                for await signal in signals { throw HarnessFailure("the run was interrupted by \(signal)") }
+            }
             defer { group.cancelAll() }
             try await group.next()
         }
     }
-}
-
-/// A reason why the run fails.
-struct Failure: Error, CustomStringConvertible {
-    let description: String
-
-    init(_ description: String) { self.description = description }
 }

@@ -1,6 +1,7 @@
 import BenchmarkSupport
 import DqliteClient
 import DqliteProtocol
+import NodeProcess
 import SoakChecks
 import Synchronization
 
@@ -80,7 +81,7 @@ final class Tally: Sendable {
     func checkProgress() throws {
         let oldest = self.state.withLock { $0.lastSuccess.min { $0.value < $1.value } }
         guard let (actor, time) = oldest, time + Self.timeout * 2 < .now else { return }
-        throw Failure("task \(actor.number) has had no \(actor.activity.rawValue) for \(Self.timeout * 2)")
+        throw HarnessFailure("task \(actor.number) has had no \(actor.activity.rawValue) for \(Self.timeout * 2)")
     }
 
     /// Runs `body` again after errors that a change of the leader or a slow machine can cause, until the timeout.

@@ -25,7 +25,7 @@ struct Tenants {
         /// Checks the result of ``query``.
         func check(_ result: [String]) throws {
             guard result != (1...self.rows).map({ "\($0) \(self.name) 1" }) else { return }
-            throw Failure("\(self.name) should have \(self.rows) rows of its own, but has \(result)")
+            throw HarnessFailure("\(self.name) should have \(self.rows) rows of its own, but has \(result)")
         }
     }
 

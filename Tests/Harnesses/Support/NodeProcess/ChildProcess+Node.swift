@@ -35,7 +35,7 @@ extension ChildProcess {
 
     /// Waits until the server is ready. Kills it and throws if it is not within 90 seconds, or has ended.
     @discardableResult
-    package func ready() async throws(Failure) -> ChildProcess {
+    package func ready() async throws(HarnessFailure) -> ChildProcess {
         let deadline = ContinuousClock.now + .seconds(90)
         while true {
             let status = self.status
@@ -43,29 +43,27 @@ extension ChildProcess {
             if let status { throw self.failure("did not start (\(exitDescription(status)))") }
             guard ContinuousClock.now < deadline else {
                 self.kill()
-                throw self.failure("was not ready after 90 s")
+                throw self.failure("was not ready after 90 s", isTimeout: true)
             }
-            await pause(.milliseconds(2))
+            await pause(.milliseconds(10))
         }
     }
 
     /// Asks the server to stop, and waits until it has. Throws unless it ends in time and without an error.
-    package func stop(within limit: Duration = .seconds(60)) async throws(Failure) {
+    package func stop(within limit: Duration = .seconds(60)) async throws(HarnessFailure) {
         self.signal(SIGTERM)
         guard let status = await self.waitForExit(timeout: limit) else {
             self.kill()
-            throw self.failure("did not end within \(limit) after SIGTERM")
+            throw self.failure("did not end within \(limit) after SIGTERM", isTimeout: true)
         }
         guard status == 0 else { throw self.failure("did not stop cleanly (\(exitDescription(status)))") }
     }
 
-    /// Something that a server has done wrong.
-    package struct Failure: Error, CustomStringConvertible { package var description: String }
-
     /// Returns an error with the last lines of the log, or with the stack trace of a crash.
-    package func failure(_ what: String) -> Failure {
+    package func failure(_ what: String, isTimeout: Bool = false) -> HarnessFailure {
         let lines = self.errors.split(separator: "\n")
         let last = lines.lastIndex { $0.hasSuffix(" crashed:") }.map { lines[$0...].prefix(8) } ?? lines.suffix(10)
-        return Failure(description: "\(self.name) \(what); its last output:\n\(last.joined(separator: "\n"))")
+        return HarnessFailure(
+            "\(self.name) \(what); its last output:\n\(last.joined(separator: "\n"))", isTimeout: isTimeout)
     }
 }

@@ -66,9 +66,7 @@ package final class ChildProcess: Sendable {
             posix_spawn_file_actions_addopen(&actions, 0, input, O_RDONLY, 0)
             posix_spawn_file_actions_addopen(&actions, 1, files.output.path, O_WRONLY | O_CREAT | O_APPEND, 0o644)
             posix_spawn_file_actions_addopen(&actions, 2, files.errors.path, O_WRONLY | O_CREAT | O_APPEND, 0o644)
-            // Close inherited descriptors, because a connection stays open as long as any process has its descriptor.
-            // The proxies use up to about 1,500.
-            for descriptor in 3..<min(getdtablesize(), 8192) { posix_spawn_file_actions_addclose(&actions, descriptor) }
+            closeInheritedDescriptors(&actions)
         }
     }
 

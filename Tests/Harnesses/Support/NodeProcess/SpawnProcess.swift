@@ -60,3 +60,15 @@ public func spawnProcess(
     guard code == 0 else { throw SpawnError(executable: executable, code: code) }
     return id
 }
+
+/// Lets a program keep only its standard descriptors, because a connection stays open while any process has it.
+func closeInheritedDescriptors(_ actions: inout SpawnFileActions) {
+    typealias CloseFrom = @convention(c) (UnsafeMutableRawPointer, CInt) -> CInt
+    // Only glibc has this function, and Swift does not import it.
+    if let address = dlsym(dlopen(nil, RTLD_NOW), "posix_spawn_file_actions_addclosefrom_np") {
+        _ = withUnsafeMutablePointer(to: &actions) { unsafeBitCast(address, to: CloseFrom.self)($0, 3) }
+    } else {
+        // The proxies use up to about 1,500.
+        for descriptor in 3..<min(getdtablesize(), 8192) { posix_spawn_file_actions_addclose(&actions, descriptor) }
+    }
+}

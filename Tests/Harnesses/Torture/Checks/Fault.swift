@@ -101,6 +101,19 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
+    package var target: Target? {
+        switch self {
+        case .kill(let target, _), .stop(let target, _), .restart(let target), .delay(let target, _, _),
+            .lag(let target, _), .disk(let target, _), .wipe(let target, _), .damage(let target, _),
+            .powerFailure(let target, _), .ambush(let target, _, _), .slowDisk(let target, _),
+            .hangingDisk(let target, _), .failingWrites(let target, _, _), .failingSyncs(let target, _, _),
+            .failingReads(let target, _, _), .clock(let target, _):
+            target
+        case .partition(let partition, _), .flap(let partition, _, _): partition.target
+        case .transfer, .spreadDamage, .membership, .storage: nil
+        }
+    }
+
     package var description: String {
         switch self {
         case .kill(let target, let down): "kill \(target), down for \(down.text)"

@@ -1,5 +1,6 @@
 import DqliteClient
 import Foundation
+import NodeProcess
 
 /// The certificates of a run with TLS. All nodes, commands, and clients of the run find them in the environment.
 enum Certificates {
@@ -7,7 +8,7 @@ enum Certificates {
     static func create(in directory: URL) async throws {
         let folder = directory.appending(path: "tls").path(percentEncoded: false)
         let exit = try await Programs.current.run(["certificates", folder, "--nodes", "127.0.0.1"])
-        guard exit.code == 0 else { throw TortureNode.Failure(description: "cannot create certificates: \(exit)") }
+        guard exit.code == 0 else { throw HarnessFailure("cannot create certificates: \(exit)") }
         for (name, file) in ["CERTIFICATE": "node.crt", "KEY": "node.key", "CA": "ca.crt"] {
             setenv("DQLITE_TLS_" + name, folder + "/" + file, 1)
         }

@@ -98,7 +98,7 @@ struct Counter: AsyncParsableCommand {
             while try await !CounterClient.calls(in: node.journals.suffix(1)).contains(where: {
                 $0.began > time && $0.number != nil
             }) {
-                if ContinuousClock.now > deadline { throw TortureNode.Failure(description: "\(node.name) is stuck") }
+                if ContinuousClock.now > deadline { throw HarnessFailure("\(node.name) is stuck") }
                 await pause(.milliseconds(200))
             }
         }

@@ -50,8 +50,6 @@ actor TortureNode {
     private var judgedAlarms = 0
     private var unexpectedAlarms: [String] = []
 
-    struct Failure: Error, CustomStringConvertible { var description: String }
-
     init(number: Int, directory: String, disk: Disk?, routes: RouteTable, logLevel: String) async throws {
         self.number = number
         self.directory = directory
@@ -156,7 +154,7 @@ actor TortureNode {
             // Another fault may have ended it. With a full disk, the node may be unable to start.
             guard self.process === process else { return }
             self.process = nil
-            if !self.isDiskFull || process.status == SIGKILL { throw error }
+            if !self.isDiskFull || error.isTimeout { throw error }
         }
     }
 
@@ -261,7 +259,7 @@ actor TortureNode {
         do {
             try await process.stop()
         } catch {
-            if !self.isDiskFull || process.status == SIGKILL { throw error }
+            if !self.isDiskFull || error.isTimeout { throw error }
         }
     }
 

@@ -235,7 +235,7 @@ struct TortureRun {
             let servers = try await client.withConnection { try await $0.cluster() }
             if servers.count(where: { $0.role == .voter }) == self.settings.nodes { return }
             guard ContinuousClock.now < deadline else {
-                throw TortureNode.Failure(description: "not all nodes became voters within 120 s: \(servers)")
+                throw HarnessFailure("not all nodes became voters within 120 s: \(servers)")
             }
             await pause(.milliseconds(50))
         }

@@ -207,6 +207,6 @@ struct UpgradeScenario {
     }
 
     private func expect(_ condition: Bool, _ failure: @autoclosure () -> String) throws {
-        if !condition { throw TortureNode.Failure(description: failure()) }
+        if !condition { throw HarnessFailure(failure()) }
     }
 }

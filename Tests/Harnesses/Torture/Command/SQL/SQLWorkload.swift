@@ -61,7 +61,7 @@ struct SQLWorkload: Sendable {
             let sender = SQLSender(round: round, source: client, encoding: .protobuf, client: 0)
             for unit in await sender.send(SQLGenerator.dump, .calm) {
                 if case .refusal(let text, _) = unit.calls.last?.response {
-                    throw TortureNode.Failure(description: text)
+                    throw HarnessFailure(text)
                 }
             }
             return try await client.values(DqliteQuery(unsafeSQL: SQLGenerator.journal), as: Int.self).collect()

@@ -1,5 +1,6 @@
 import DqliteNode
 import Foundation
+import NodeProcess
 import Synchronization
 import TestSupport
 import TortureChecks
@@ -30,7 +31,7 @@ final class FlakyStorage: DqliteBackupStorage {
     }
 
     func put(_ name: String, bytes: [UInt8]) async throws {
-        if Fault.full.lasts(in: self.folder) { throw TortureNode.Failure(description: "the storage is full") }
+        if Fault.full.lasts(in: self.folder) { throw HarnessFailure("the storage is full") }
         try await self.perform { try await $0.put(name, bytes: bytes) }
     }
 
@@ -69,6 +70,6 @@ final class FlakyStorage: DqliteBackupStorage {
             return (random.duration(upTo: limit), random.once(in: 100))
         }
         try await Task.sleep(for: delay)
-        if fails { throw TortureNode.Failure(description: "the storage has failed") }
+        if fails { throw HarnessFailure("the storage has failed") }
     }
 }

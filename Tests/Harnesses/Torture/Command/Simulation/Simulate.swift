@@ -111,7 +111,7 @@ struct Simulate: AsyncParsableCommand {
                 return result
             }
             try Task.checkCancellation()
-            throw TortureNode.Failure(description: "seed \(seed) fails without a defect: \(other)")
+            throw HarnessFailure("seed \(seed) fails without a defect: \(other)")
         } proceeds: { seed, result in
             guard let violation = result.violation else { return true }
             printLine("Seed \(seed) finds \(defect) after \(Self.processorSeconds - before) CPU seconds: \(violation)")
@@ -173,8 +173,7 @@ struct Simulate: AsyncParsableCommand {
         var directory = "\(parent)/dqlite-seed-\(seed)"
         while mkdir(directory, 0o700) != 0 {
             guard errno == EEXIST else {
-                throw TortureNode.Failure(
-                    description: "cannot create \(directory): \(String(cString: strerror(errno)))")
+                throw HarnessFailure("cannot create \(directory): \(String(cString: strerror(errno)))")
             }
             printLine("warning: \(directory) exists, so this run may differ from others; remove that folder")
             directory += "+"

@@ -24,7 +24,7 @@ extension SimulatedCluster {
             guard self.run.clock.now < end, !Task.isCancelled else { return }
             let (fault, chosen) = (faults.fault(), witness)
             if chosen != nil { self.count(.faultAfterMessage) }
-            let leader = chosen == nil && fault.description.contains(/leader|majority/) ? await self.leader : chosen
+            let leader = chosen == nil && [.leader, .majority].contains(fault.target) ? await self.leader : chosen
             if try await self.inject(fault, leader: leader, &random) { self.faults[fault.kind, default: 0] += 1 }
         }
     }

@@ -67,7 +67,7 @@ extension SimulatedRun {
         try await self.backup().restore(Self.ledger, to: self.restored)
         let stored = try runSQLite("SELECT max(number) FROM step", in: self.restored)
         guard stored != ["\(step)"] else { return }
-        throw TortureNode.Failure(description: "the newest moment has transaction \(stored), and not \(step)")
+        throw HarnessFailure("the newest moment has transaction \(stored), and not \(step)")
     }
 
     // MARK: Bad days
@@ -147,7 +147,7 @@ extension SimulatedRun {
             try await self.requireStored(last)
             _ = try ledger.check(self.restored)
             guard try await self.backup().databases().databases.allSatisfy(\.isCurrent) else {
-                throw TortureNode.Failure(description: "the newest moment lacks a database")
+                throw HarnessFailure("the newest moment lacks a database")
             }
         }
         var settings = DqliteNodeConfiguration.ContinuousBackup()

@@ -96,7 +96,7 @@ extension SimulatedRun {
         await self.require("a lost database keeps a new member out", within: .seconds(90)) {
             let member = try await self.cluster.administration.statusWithLeader().member(named: "\(guest)")
             guard let member, member.role != .spare, member.lag ?? .max < 100 else {
-                throw TortureNode.Failure(description: "it is \(member.map { "a \($0.role)" } ?? "no member")")
+                throw HarnessFailure("it is \(member.map { "a \($0.role)" } ?? "no member")")
             }
         }
         await self.cluster.readLog(of: guest)
@@ -139,7 +139,7 @@ extension SimulatedRun {
 
     private func requireWholeCluster() async {
         await self.require("the cluster has not recovered") {
-            if let flaw = try await self.cluster.flaw() { throw TortureNode.Failure(description: flaw) }
+            if let flaw = try await self.cluster.flaw() { throw HarnessFailure(flaw) }
         }
     }
 
@@ -181,7 +181,7 @@ extension SimulatedRun {
                     return (try? FileManager.default.attributesOfItem(atPath: path)[.size] as? Int) ?? 0
                 }
                 if sizes.count(where: { $0 >= size }) >= 2 { continue }
-                throw TortureNode.Failure(description: "the files of \(name) have \(sizes) of \(size) bytes")
+                throw HarnessFailure("the files of \(name) have \(sizes) of \(size) bytes")
             }
         }
     }

@@ -139,7 +139,7 @@ struct SimulatedRun: Sendable {
                 self.cluster.trace("the run ends, because the damage needs an operator: \(flaw)")
                 await self.finish()
             }
-            throw TortureNode.Failure(description: flaw)
+            throw HarnessFailure(flaw)
         }
     }
 
@@ -209,7 +209,7 @@ struct SimulatedRun: Sendable {
             for files in [self.files] + machines.map({ ReadFiles(journal: $0.journals.last!) }) {
                 let reached = Journal.lastEntry(ReadEvent.self, path: files.results)?.version ?? -1
                 guard reached < version else { continue }
-                throw TortureNode.Failure(description: "\(files.results) has \(reached) instead of \(version)")
+                throw HarnessFailure("\(files.results) has \(reached) instead of \(version)")
             }
         }
     }

@@ -287,8 +287,8 @@ struct SmallDisksOrdeal: Sendable {
                     let expected = await self.rows.acknowledged(in: name, upTo: index)
                     let missing = expected.subtracting(await self.storedRows(of: name, on: number))
                     guard !missing.isEmpty else { continue }
-                    throw TortureNode.Failure(
-                        description: "the file \(name) of node \(number) lacks \(missing.count) of \(expected.count) "
+                    throw HarnessFailure(
+                        "the file \(name) of node \(number) lacks \(missing.count) of \(expected.count) "
                             + "rows; its disk has \(await self.usage(of: number))")
                 }
             }
@@ -311,7 +311,7 @@ struct SmallDisksOrdeal: Sendable {
             for number in await self.cluster.running {
                 let usage = await self.usage(of: number)
                 guard usage.free < self.segmentSize, usage.log > self.shortLog else { continue }
-                throw TortureNode.Failure(description: "the disk of node \(number) has \(usage)")
+                throw HarnessFailure("the disk of node \(number) has \(usage)")
             }
         }
     }
