@@ -71,6 +71,9 @@ let package = Package(
         // The client for C and other languages. `make install-c` builds it without Swift.
         .target(name: "CDqliteClient", dependencies: ["CDqliteProtocol"]),
 
+        // The tokens of SQL, for the client, the node, the shell, and the generator of queries.
+        .target(name: "DqliteSQL", swiftSettings: settings),
+
         // Types that the client and the node share.
         .target(name: "DqliteMembership", swiftSettings: settings),
 
@@ -115,8 +118,8 @@ let package = Package(
         .target(
             name: "DqliteEngine",
             dependencies: [
-                "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteThreads",
-                "DqliteWire",
+                "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteSQL",
+                "DqliteThreads", "DqliteWire",
             ],
             swiftSettings: settings),
         .target(
@@ -138,7 +141,8 @@ let package = Package(
         .executableTarget(
             name: "DqliteCommand",
             dependencies: [
-                "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode", "DqliteTransport", "QueryGeneration",
+                "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode", "DqliteSQL", "DqliteTransport",
+                "QueryGeneration",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -179,7 +183,8 @@ let package = Package(
         .target(
             name: "DqliteClient",
             dependencies: [
-                "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteValues", "DqliteWire",
+                "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteSQL", "DqliteTransport", "DqliteValues",
+                "DqliteWire",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -260,9 +265,9 @@ let package = Package(
             dependencies: ["DqliteWire", .product(name: "ArgumentParser", package: "swift-argument-parser")],
             path: "Generator/ProtocolGenerator", swiftSettings: settings),
 
-        // Generator for typed queries. Applications build it too, so it depends only on SQLite.
+        // Generator for typed queries. Applications build it too, so it needs no other package.
         .target(
-            name: "QueryGeneration", dependencies: ["CSQLite"], path: "Generator/QueryGeneration",
+            name: "QueryGeneration", dependencies: ["CSQLite", "DqliteSQL"], path: "Generator/QueryGeneration",
             swiftSettings: settings),
         .executableTarget(
             name: "QueryGenerator", dependencies: ["QueryGeneration"], path: "Generator/QueryGenerator",
@@ -385,7 +390,10 @@ let package = Package(
             name: "GoldenQueries", dependencies: ["DqliteClient"], path: "Tests/GoldenQueries",
             exclude: ["Golden", "Migrations"], swiftSettings: settings),
         .testTarget(
-            name: "QueryGenerationTests", dependencies: ["DqliteTesting", "GoldenQueries", "QueryGeneration"],
+            name: "QueryGenerationTests",
+            dependencies: [
+                "DqliteNode", "DqliteSQL", "DqliteTesting", "GoldenQueries", "QueryGeneration", "TestSupport",
+            ],
             swiftSettings: settings),
         // Runs the expected code of all test cases on a node, and compares it with plain SQLite.
         .testTarget(
@@ -426,6 +434,9 @@ let package = Package(
             swiftSettings: settings),
         .testTarget(
             name: "DqliteRaftTests", dependencies: ["DqliteFuzzing", "DqliteRaft", "TestSupport"],
+            swiftSettings: settings),
+        .testTarget(
+            name: "DqliteSQLTests", dependencies: ["CSQLite", "DqliteSQL", "TestSupport"], exclude: ["statements.txt"],
             swiftSettings: settings),
         .testTarget(name: "DqliteThreadsTests", dependencies: ["DqliteThreads"], swiftSettings: settings),
         .testTarget(

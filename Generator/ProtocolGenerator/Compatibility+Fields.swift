@@ -79,6 +79,8 @@ extension Compatibility {
             self.breaksSource(
                 same.position, "field \(field.number) of \(now.name), `\(same.name)`, has another type in Swift")
         }
+        self.compareOptions(
+            field.fixedOptions, same.fixedOptions, of: "`\(same.name)` of \(now.name)", at: same.position)
         self.compareOneof(of: field, in: locked, with: same, in: now)
     }
 

@@ -65,6 +65,21 @@ struct Compatibility {
         self.findings.append(Finding(severity: .addition, position: position, message: message))
     }
 
+    mutating func compareOptions(
+        _ locked: [String: String], _ now: [String: String], of name: String, at position: SourcePosition
+    ) {
+        for option in Set(locked.keys).union(now.keys) where locked[option] != now[option] {
+            self.breaksWire(
+                position,
+                "the option \(option) of \(name) changed from \(locked[option] ?? "none") to \(now[option] ?? "none")")
+        }
+    }
+
+    /// Other languages import a type by its file.
+    private mutating func compareFiles(_ locked: String, _ now: String, of name: String, at position: SourcePosition) {
+        if locked != now { self.breaksSource(position, "\(name) moved from \(locked) to \(now)") }
+    }
+
     // MARK: Enumerations
 
     private mutating func compareEnumerations() {
@@ -78,6 +93,7 @@ struct Compatibility {
             if now.name != locked.name {
                 self.breaksSource(now.position, "\(locked.name) was renamed to \(now.name)")
             }
+            self.compareFiles(locked.file, now.file, of: now.name, at: now.position)
             self.compare(locked, now)
         }
         let known = Set(self.match.enumerations.values)
@@ -140,6 +156,8 @@ struct Compatibility {
             if now.name != locked.name {
                 self.breaksSource(now.position, "\(locked.name) was renamed to \(now.name)")
             }
+            self.compareFiles(locked.file, now.file, of: now.name, at: now.position)
+            self.compareOptions(locked.fixedOptions, now.fixedOptions, of: now.name, at: now.nativePosition)
             self.compareFrames(locked, now)
             self.compareResponses(locked, now)
             self.compareFields(locked, now)

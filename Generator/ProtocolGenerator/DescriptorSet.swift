@@ -14,7 +14,7 @@ struct FileDescriptor {
     var messages: [MessageDescriptor] = []
     var enumerations: [EnumerationDescriptor] = []
     var serviceCount = 0
-    var extensionCount = 0
+    var extensions: [FieldDescriptor] = []
     /// Source locations, by the path of the element in the descriptor.
     var locations: [[Int]: SourceLocation] = [:]
 }
@@ -40,6 +40,8 @@ struct MessageDescriptor {
     var reservedNames: [String] = []
     var extensionRangeCount = 0
     var isMapEntry = false
+    /// The encoded MessageOptions.
+    var allOptions: [UInt8] = []
     /// Custom options, which are encoded messages, by their number.
     var options: [Int: [UInt8]] = [:]
 }
@@ -55,6 +57,10 @@ struct FieldDescriptor {
     var isProto3Optional = false
     var packed: Bool?
     var isDeprecated = false
+    /// The full name of the message that an extension extends.
+    var extendee = ""
+    /// The encoded FieldOptions.
+    var allOptions: [UInt8] = []
     /// Custom options that are messages, by their number.
     var options: [Int: [UInt8]] = [:]
     /// Custom options that are integers or booleans, by their number.
@@ -110,8 +116,8 @@ extension FileDescriptor {
                 _ = try reader.bytes()
                 self.serviceCount += 1
             case .lengthDelimited(7):
-                _ = try reader.bytes()
-                self.extensionCount += 1
+                var field = try reader.nested("FieldDescriptorProto")
+                self.extensions.append(try FieldDescriptor(&field))
             case .lengthDelimited(9):
                 var info = try reader.nested("SourceCodeInfo")
                 try self.readLocations(&info)
@@ -147,9 +153,9 @@ extension SourceLocation {
             case .varint(1): path.append(try reader.integer())
             case .lengthDelimited(2): try reader.appendPacked(to: &span)
             case .varint(2): span.append(try reader.integer())
-            case .lengthDelimited(3): location.leadingComment = try reader.string()
-            case .lengthDelimited(4): location.trailingComment = try reader.string()
-            case .lengthDelimited(6): location.detachedComments.append(try reader.string())
+            case .lengthDelimited(3): location.leadingComment = try reader.comment()
+            case .lengthDelimited(4): location.trailingComment = try reader.comment()
+            case .lengthDelimited(6): location.detachedComments.append(try reader.comment())
             default: try reader.skip(key)
             }
         }
@@ -180,6 +186,8 @@ extension MessageDescriptor {
                 _ = try reader.bytes()
                 self.extensionRangeCount += 1
             case .lengthDelimited(7):
+                var copy = reader
+                self.allOptions += try copy.bytes()
                 var options = try reader.nested("MessageOptions")
                 try self.readOptions(&options)
             case .lengthDelimited(8):
@@ -213,6 +221,7 @@ extension FieldDescriptor {
         while let key = try reader.nextKey() {
             switch key {
             case .lengthDelimited(1): self.name = try reader.string()
+            case .lengthDelimited(2): self.extendee = try reader.string()
             case .varint(3): self.number = try reader.integer()
             case .varint(4):
                 let label = try reader.integer()
@@ -221,6 +230,8 @@ extension FieldDescriptor {
             case .varint(5): self.type = try reader.integer()
             case .lengthDelimited(6): self.typeName = try reader.string()
             case .lengthDelimited(8):
+                var copy = reader
+                self.allOptions += try copy.bytes()
                 var options = try reader.nested("FieldOptions")
                 try self.readOptions(&options)
             case .varint(9): self.oneofIndex = try reader.integer()
@@ -299,6 +310,11 @@ extension ProtobufReader {
             if key == .lengthDelimited(1) { name = try self.string() } else { try self.skip(key) }
         }
         return name
+    }
+
+    /// Reads a comment. Its file may have the line ends of Windows.
+    fileprivate mutating func comment() throws(WireError) -> String {
+        String(decoding: try self.bytes().filter { $0 != UInt8(ascii: "\r") }, as: UTF8.self)
     }
 
     fileprivate mutating func range() throws(WireError) -> (start: Int, end: Int) {

@@ -5,6 +5,7 @@
 /// enum ServerRole
 ///     0 SERVER_ROLE_VOTER
 /// message StatementResponse: response 5, revision 1
+///     file dqlite/client.proto
 ///     1 uint32 database_id: HALF
 ///     4 uint64 tail_offset: WORD, since 1
 ///     reserved 7, 9 to 11
@@ -27,6 +28,7 @@ enum Lock {
         var lines: [String] = []
         for enumeration in schema.enumerations.sorted(by: { $0.name < $1.name }) {
             lines += ["", self.line("enum \(enumeration.name)", enumeration.isInternal ? ["internal"] : [])]
+            lines.append("    file \(enumeration.file)")
             for value in enumeration.cases.sorted(by: { $0.number < $1.number }) {
                 lines.append(self.line("    \(value.number) \(value.name)", value.isInternal ? ["internal"] : []))
             }
@@ -35,7 +37,8 @@ enum Lock {
         for message in schema.messages.sorted(by: { $0.name < $1.name }) {
             let native = message.nativeOption ?? message.native
             let properties = (native.map(self.properties) ?? []) + (message.isInternal ? ["internal"] : [])
-            lines += ["", self.line("message \(message.name)", properties)]
+            lines += ["", self.line("message \(message.name)", properties), "    file \(message.file)"]
+            lines += self.lines(message.fixedOptions, indent: "    ")
             for field in message.fields {
                 var properties = field.native.map(self.properties) ?? []
                 if field.isText { properties.append("text") }
@@ -45,6 +48,7 @@ enum Lock {
                 let oneof = field.oneof.map { " in \(message.oneofs[$0].name)" } ?? ""
                 let name = "\(field.modifier)\(field.type) \(field.name)\(oneof)"
                 lines.append(self.line("    \(field.number) \(name)", properties))
+                lines += self.lines(field.fixedOptions, indent: "        ")
             }
             lines += self.reserved(message.reservedNumbers, message.reservedNames)
         }
@@ -53,6 +57,10 @@ enum Lock {
 
     private static func line(_ start: String, _ properties: [String]) -> String {
         properties.isEmpty ? start : "\(start): \(properties.joined(separator: ", "))"
+    }
+
+    private static func lines(_ options: [String: String], indent: String) -> [String] {
+        options.map { "\(indent)option \($0) = \($1)" }.sorted()
     }
 
     private static func reserved(_ numbers: [ClosedRange<Int>], _ names: [String]) -> [String] {

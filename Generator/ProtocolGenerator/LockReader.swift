@@ -27,6 +27,7 @@ struct LockReader {
     private init(name: String) { self.name = name }
 
     private mutating func read(_ content: Substring, isMember: Bool) -> Bool {
+        if isMember, content.hasPrefix("file ") || content.hasPrefix("option ") { return self.detail(content) }
         let (start, all) = Self.split(content)
         let (isInternal, properties) = (all.contains("internal"), all.filter { $0 != "internal" })
         let words = start.split(separator: " ")
@@ -59,6 +60,22 @@ struct LockReader {
         guard let number = words.first.flatMap({ Int($0) }) else { return false }
         return self.isInMessage
             ? self.field(number, words.dropFirst(), all) : self.value(number, words.dropFirst(), isInternal)
+    }
+
+    /// Reads the file of the last type, or an option of the last message or field.
+    private mutating func detail(_ content: Substring) -> Bool {
+        let (words, last) = (content.split(separator: " ", maxSplits: 3).map(String.init), self.messages.count - 1)
+        switch (words[0], words.count, self.isInMessage) {
+        case ("file", 2, true): self.messages[last].file = words[1]
+        case ("file", 2, false) where !self.enumerations.isEmpty:
+            self.enumerations[self.enumerations.count - 1].file = words[1]
+        case ("option", 4, true) where self.messages[last].fields.isEmpty:
+            self.messages[last].fixedOptions[words[1]] = words[3]
+        case ("option", 4, true):
+            self.messages[last].fields[self.messages[last].fields.count - 1].fixedOptions[words[1]] = words[3]
+        default: return false
+        }
+        return true
     }
 
     private mutating func value(_ number: Int, _ words: ArraySlice<Substring>, _ isInternal: Bool) -> Bool {

@@ -88,6 +88,10 @@ struct Message {
     /// All fields, including those in oneofs, in source order. This is also their order in the dqlite encoding.
     var fields: [Field] = []
     var oneofs: [Oneof] = []
+    /// The path of its file.
+    var file = ""
+    /// The options that must not change after a release, by name.
+    var fixedOptions: [String: String] = [:]
     var reservedNumbers: [ClosedRange<Int>] = []
     var reservedNames: [String] = []
     /// The option `native_message`, or `nil` if the message does not set it.
@@ -142,6 +146,9 @@ struct Field {
     var isInternal = false
     /// The option `native`, or `nil` if the field exists only in the protobuf encoding.
     var native: NativeField?
+    var isDeprecated = false
+    /// The options that must not change after a release, by name.
+    var fixedOptions: [String: String] = [:]
 
     /// The position of the name.
     var position = SourcePosition()
@@ -212,6 +219,8 @@ struct Enumeration {
     var comment = ""
     var position = SourcePosition()
     var cases: [EnumerationCase] = []
+    /// The path of its file.
+    var file = ""
     var reservedNumbers: [ClosedRange<Int>] = []
     var reservedNames: [String] = []
 }

@@ -38,6 +38,7 @@ struct ModelBuilder {
     let root: String
     private(set) var errors: [SchemaError] = []
     private var file = FileDescriptor()
+    private var options = OptionReader()
     private var package: String { self.file.package }
 
     init(root: String) { self.root = root }
@@ -45,10 +46,11 @@ struct ModelBuilder {
     mutating func build(_ set: DescriptorSet) -> Schema {
         // Files that define options describe the schema and are not part of it.
         let isOfSchema = { (file: FileDescriptor) in
-            file.extensionCount == 0 && !file.name.hasPrefix("google/protobuf/")
+            file.extensions.isEmpty && !file.name.hasPrefix("google/protobuf/")
         }
         let names = Set(set.files.filter(isOfSchema).map(\.name))
         var schema = Schema()
+        self.options = OptionReader(set)
         for file in set.files where isOfSchema(file) {
             self.file = file
             schema.files.append(self.build(file, of: names))
@@ -93,7 +95,8 @@ struct ModelBuilder {
 
     private mutating func build(_ message: MessageDescriptor, path: [Int]) -> Message {
         var result = Message()
-        result.name = message.name
+        (result.name, result.file) = (message.name, self.file.name)
+        result.fixedOptions = self.options.fixedOptions(in: message.allOptions, of: "MessageOptions")
         result.comment = self.comment(path)
         result.position = self.position(path + [1], or: path)
         result.reservedNumbers = message.reservedRanges
@@ -115,9 +118,15 @@ struct ModelBuilder {
         }
         let mapEntries = Set(message.nestedMessages.filter(\.isMapEntry).map(\.name))
         for (index, field) in message.fields.enumerated() {
-            if let field = self.build(field, path: path + [2, index], mapEntries: mapEntries) {
-                result.fields.append(field)
-            }
+            guard let field = self.build(field, path: path + [2, index], mapEntries: mapEntries) else { continue }
+            result.fields.append(field)
+            guard case .message = field.type, result.criticalFields?.contains(field.number) == true, !field.isOptional,
+                !field.isRepeated, field.oneof == nil
+            else { continue }
+            self.fail(
+                field.position,
+                "the critical field \(field.name) would always be sent, so older nodes would refuse every message; "
+                    + "make it `optional`")
         }
         return result
     }
@@ -127,7 +136,8 @@ struct ModelBuilder {
         result.name = field.name
         result.number = field.number
         result.comment = self.comment(path)
-        result.isRepeated = field.isRepeated
+        (result.isRepeated, result.isDeprecated) = (field.isRepeated, field.isDeprecated)
+        result.fixedOptions = self.options.fixedOptions(in: field.allOptions, of: "FieldOptions")
         result.isOptional = field.isProto3Optional
         result.oneof = field.isProto3Optional ? nil : field.oneofIndex
         result.position = self.position(path + [1], or: path)
@@ -182,7 +192,7 @@ struct ModelBuilder {
 
     private mutating func build(_ enumeration: EnumerationDescriptor, path: [Int]) -> Enumeration {
         var result = Enumeration()
-        result.name = enumeration.name
+        (result.name, result.file) = (enumeration.name, self.file.name)
         result.comment = self.comment(path)
         result.position = self.position(path + [1], or: path)
         result.reservedNumbers = enumeration.reservedRanges

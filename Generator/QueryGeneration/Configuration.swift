@@ -2,7 +2,7 @@
 ///
 /// Each line is a setting, and `#` starts a comment:
 /// ```
-/// defaults: 2
+/// defaults: 3
 /// access: public
 /// import: Money
 /// type: DATETIME Date unix-seconds
@@ -51,7 +51,7 @@ struct Configuration {
     private var hasRowsLine = false
 
     /// Whether all rows with types of the application get conditional conformances.
-    var hasConformingRows: Bool { self.hasRowsLine || self.defaults == .second }
+    var hasConformingRows: Bool { self.hasRowsLine || self.defaults ?? .first != .first }
 
     private static let accessLevels = ["internal", "package", "public"]
 
@@ -93,8 +93,8 @@ struct Configuration {
         switch (name, values.count) {
         case ("defaults", 1):
             guard let defaults = Defaults(rawValue: values[0]) else {
-                let known = Defaults.allCases.map(\.rawValue).joined(separator: " or ")
-                throw Mistake(words[1].offset, "expected \(known); other defaults need a newer swift-dqlite")
+                let known = Defaults.allCases.map(\.rawValue).joined(separator: ", ")
+                throw Mistake(words[1].offset, "expected one of \(known); other defaults need a newer swift-dqlite")
             }
             self.defaults = defaults
             return name
@@ -170,7 +170,7 @@ struct Configuration {
     }
 
     private static let examples = [
-        "access": "public", "defaults": "2", "import": "MODULE", "rows": "conforming",
+        "access": "public", "defaults": "3", "import": "MODULE", "rows": "conforming",
         "type": "DECLARED_TYPE SWIFT_TYPE",
         "column": "TABLE.COLUMN SWIFT_TYPE", "id": "TABLE.COLUMN SWIFT_TYPE", "enum": "TABLE.COLUMN SWIFT_TYPE",
         "function": "NAME(TYPE, …) TYPE", "aggregate": "NAME(TYPE, …) TYPE", "collation": "NAME", "extension": "PATH",

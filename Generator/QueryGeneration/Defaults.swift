@@ -5,4 +5,6 @@ enum Defaults: String, CaseIterable {
     /// The rules of a folder without the line.
     case first = "1"
     case second = "2"
+    /// Infers types and checks comparisons without the indexes, and leaves no comparison to the client.
+    case third = "3"
 }

@@ -57,7 +57,8 @@ public struct QueryGeneration: Sendable {
             let enums = try schema.apply(settings, database, &self.log)
             schema.checkCalls(settings, database, &self.log)
             guard !self.log.hasErrors else { return }
-            self.generate(queries, settings, database, schema)
+            let analyzer = try QueryAnalyzer(database: database, schema: schema, settings.defaults ?? .first, settings)
+            self.generate(queries, settings, analyzer)
             var file = SwiftFile(source: "Migrations", settings, types: [])
             MigrationCode(migrations: runner.migrations, schema: schema, enums: enums, access: settings.access)
                 .write(&file)
@@ -68,18 +69,16 @@ public struct QueryGeneration: Sendable {
         if self.log.hasErrors { self.files = [] }
     }
 
-    private mutating func generate(
-        _ files: [SourceFile], _ settings: Configuration, _ database: Database, _ schema: Schema
-    ) {
-        let analyzer = QueryAnalyzer(database: database, schema: schema, settings.defaults ?? .first)
-        var advice = DefaultsAdvice(settings, database, schema)
+    private mutating func generate(_ files: [SourceFile], _ settings: Configuration, _ analyzer: QueryAnalyzer) {
+        var advice = DefaultsAdvice(settings, analyzer)
         var names: [String: String] = [:]
-        var rowTypes: [String: [QueryFunction.Column]] = [:]
+        var rows = SharedRows()
+        var outputs: [(file: SourceFile, functions: [QueryFunction])] = []
         for file in files.sorted(by: { $0.path < $1.path }) {
             ErrorOutput.begin(file, at: 0)
             var parser = QueryFileParser(file)
             let fileName = file.qualifiedName
-            if self.files.contains(where: { $0.name == Self.outputName(fileName) }) {
+            if outputs.contains(where: { $0.file.qualifiedName == fileName }) {
                 self.log.error(file, 0, "another query file is also named \(fileName); rename one of them")
             }
             // Some file systems ignore case.
@@ -97,30 +96,23 @@ public struct QueryGeneration: Sendable {
                     }
                     var function = try analyzer.function(for: query, &self.log)
                     advice.check(function, of: query, &self.log)
-                    if let mistake = try ConstantComparisons(function, of: query, schema).first(in: database) {
-                        // An older program can be right, because its columns need not hold what their types suggest.
-                        guard settings.defaults ?? .first == .first else { throw mistake }
-                        self.log.warning(file, mistake.offset, mistake.message)
-                    }
                     let needed =
                         ["Migrations"] + function.columns.map(\.type.name) + function.parameters.map(\.type.name)
                     if let type = query.rowType, needed.contains(type.text) {
                         throw Mistake(type.offset, "the generated code needs the type \(type.text); rename the row")
                     }
-                    if let type = function.rowType, let columns = rowTypes.updateValue(function.columns, forKey: type) {
-                        guard columns == function.columns else {
-                            throw Mistake(
-                                query.rowType?.offset ?? query.nameOffset,
-                                "another statement uses the type \(type) with other columns; rename one of them")
-                        }
-                        function.sharesRowType = true
-                    }
+                    try rows.add(&function, at: query.rowType?.offset ?? query.nameOffset)
                     functions.append(function)
                 } catch {
                     self.log.error(file, error.offset, error.message)
                 }
             }
-            self.files.append(File(name: Self.outputName(fileName), text: Self.code(functions, file, settings)))
+            outputs.append((file, functions))
+        }
+        self.files += outputs.map { file, functions in
+            File(
+                name: Self.outputName(file.qualifiedName),
+                text: Self.code(functions.map(rows.completed), file, settings))
         }
     }
 

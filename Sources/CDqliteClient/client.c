@@ -115,7 +115,7 @@ int dqlite_client_set_option(dqlite_client *client, int option, int64_t value) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "unknown option %d", option);
     }
     bool is_short = option == DQLITE_CLIENT_BUSY_POLL_US;
-    bool is_switch = option == DQLITE_CLIENT_HEARTBEATS || option == DQLITE_CLIENT_DECLARED_TYPES;
+    bool is_switch = option >= DQLITE_CLIENT_HEARTBEATS;
     int minimum = is_short || is_switch ? 0 : 1, maximum = is_switch ? 1 : is_short ? 1000 : INT32_MAX;
     if (value < minimum || value > maximum) {
         const char *unit = is_switch ? "" : is_short ? " microseconds" : " milliseconds";

@@ -4,14 +4,19 @@
 // Ends the call with the client's error, whose outcome so far describes only the request.
 static int finish(dqlite_client *client) {
     struct dqlc_error *error = &client->error;
+    const struct dqlc_call *call = &client->call;
+    // The changes that stay in a session end with its transaction, or with its script.
+    bool has_session = client->transaction || call->is_script;
+    bool may_commit = call->has_end ? call->has_committed : call->may_commit || !client->transaction;
     if (client->is_in_doubt) {
         error->outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
-    } else if (client->call.is_idempotent || (client->transaction && !client->call.may_commit)) {
+    } else if (call->is_idempotent || (has_session && !may_commit)) {
         error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
-    } else if (client->call.is_committed) {
+    } else if (call->is_committed) {
         error->outcome = DQLITE_CLIENT_COMMITTED;
     }
-    if (error->code == DQLITE_CLIENT_TRANSACTION_ENDED) client->is_rolled_back = true;
+    bool has_ended = client->transaction && !client->is_snapshot && call->has_end && !call->is_in_transaction;
+    if (has_ended || error->code == DQLITE_CLIENT_TRANSACTION_ENDED) client->is_rolled_back = true;
     if (dqlc_is_about_leader(error)) dqlc_disconnect(client);
     return error->code;
 }
@@ -50,6 +55,7 @@ int dqlc_send(dqlite_client *client, Dqlite__Request *request) {
     int status = dqlc_link_queue(link, request, &client->error);
     client->call.request_id = request->request_id;
     client->call.window = DQLC_WINDOW;
+    client->call.has_end = false;
     return status;
 }
 
@@ -110,7 +116,18 @@ static void ping(dqlite_client *client) {
     dqlc_notify(client, &request);
 }
 
+static void note_end(dqlite_client *client, const Dqlite__StatementEnd *end) {
+    if (!end) return;
+    client->call.has_end = true;
+    client->call.is_in_transaction = end->in_transaction;
+    client->call.has_committed = end->has_committed;
+    if (!end->changes_rows) return;
+    client->changes = (int64_t)end->rows_affected;
+    client->last_insert_rowid = end->last_insert_rowid;
+}
+
 static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *failure) {
+    note_end(client, failure->optional_end_case ? failure->end : NULL);
     dqlc_fail_remotely(&client->error, failure);
     if (strlen(failure->leader_address) < sizeof client->hint) strcpy(client->hint, failure->leader_address);
     if (client->call.cancellation && failure->code == DQLC_INTERRUPT) {
@@ -143,8 +160,12 @@ static int handle(dqlite_client *client, const Dqlite__Response *response) {
     if (response->more && response->body_case != DQLITE__RESPONSE__BODY_ROWS) return DQLC_AGAIN;
     if (response->body_case == DQLITE__RESPONSE__BODY_FAILURE) return handle_failure(client, response->failure);
     if (response->body_case != call->expected) return dqlc_reject(client, "a response does not match its request");
+    if (response->body_case == DQLITE__RESPONSE__BODY_RESULT && response->result->optional_end_case) {
+        note_end(client, response->result->end);
+    }
     if (response->body_case != DQLITE__RESPONSE__BODY_ROWS) return DQLITE_CLIENT_OK;
 
+    if (response->rows->optional_end_case) note_end(client, response->rows->end);
     if (response->rows->n_values > 0) call->is_committed = !client->transaction;
     bool continues = response->more || response->rows->more;
     call->window -= (int64_t)client->link->response_size;

@@ -6,6 +6,8 @@
 #define _POSIX_C_SOURCE 200809L
 #endif
 #define _DARWIN_C_SOURCE 1
+// Older nodes need some deprecated fields.
+#define PROTOBUF_C__NO_DEPRECATED
 
 #include <poll.h>
 #include <pthread.h>
@@ -22,7 +24,7 @@
 enum {
     // An internal result: wait for the socket, then call the function again.
     DQLC_AGAIN = -1,
-    DQLC_OPTION_COUNT = DQLITE_CLIENT_DECLARED_TYPES + 1,
+    DQLC_OPTION_COUNT = DQLITE_CLIENT_STRICT_BINDS + 1,
     DQLC_MAXIMUM_ENVELOPE = 64 << 20,
     // The number of bytes of a result that the node may send ahead.
     DQLC_WINDOW = 256 << 10,
@@ -186,19 +188,21 @@ Dqlite__RowsResponse *dqlc_rows_decode(const ProtobufCBinaryData *bytes, size_t 
 // MARK: sql.c
 
 struct dqlc_sql_traits {
-    // Whether it is certain that the text is a single statement that only reads.
+    // Whether the text is a single SELECT or VALUES, with or without common tables.
     bool only_reads;
-    // Whether one of the statements may be COMMIT.
+    // Whether one of the statements is COMMIT or END. This decides only if the node does not say what has happened.
     bool may_commit;
     // Whether the text is the COMMIT of dqlite_client_commit().
     bool ends_transaction;
-    // Whether the first statement is an INSERT, UPDATE, or DELETE, and whether it may have RETURNING.
+    // Whether the first statement is an INSERT, UPDATE, or DELETE, and whether it has RETURNING. Older nodes need this.
     bool changes_rows, may_return_rows;
-    // Whether one of the statements is BEGIN.
-    bool begins;
+    // Whether the statements can use state that they create: there are several, and not all are PRAGMAs.
+    bool is_script;
     bool has_parameters;
 };
 
+// Returns the position after the first statement and its semicolon.
+const char *dqlc_sql_skip_statement(const char *sql);
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql);
 // Stores a copy of each parameter's name in `names`, whose `count` elements must be NULL. Returns false without memory.
 bool dqlc_sql_name_parameters(const char *sql, char **names, size_t count);
@@ -213,6 +217,10 @@ struct dqlc_call {
     bool may_commit, ends_transaction;
     // Whether rows of a write have arrived. Outside a transaction, a node sends them only after the commit.
     bool is_committed;
+    // Whether the request has a session of its own, which ends with it.
+    bool is_script;
+    // Whether the node has said what the request has done, and what it has said. See StatementEnd.
+    bool has_end, is_in_transaction, has_committed;
     Dqlite__Response__BodyCase expected;
     uint64_t request_id;
     int64_t deadline;
@@ -350,6 +358,10 @@ int dqlc_run(
 
 // Ends a session without waiting for the node.
 void dqlc_close_session(dqlite_client *client, uint64_t session_id);
+// Ends the transaction, after its last statement.
+void dqlc_end_transaction(dqlite_client *client);
+// Fails if the script that has just succeeded has left a transaction open in its session.
+int dqlc_check_script(dqlite_client *client, uint64_t session_id);
 // Resets the statements of the transaction whose rows are being read.
 void dqlc_reset_readers(dqlite_client *client);
 

@@ -25,6 +25,8 @@ static bool may_repeat(const dqlite_client *client) {
 static bool is_resolvable(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     if (client->call.cancellation || client->is_in_doubt) return false;
+    // An older node says "unknown" for any error in a script's own transaction.
+    if (client->call.is_script && error->code == DQLITE_CLIENT_ERROR && error->sqlite_code != DQLC_INTERRUPT) return false;
     // A node that stops interrupts the rows of a committed write.
     return error->outcome == DQLITE_CLIENT_OUTCOME_UNKNOWN ||
            (error->outcome == DQLITE_CLIENT_COMMITTED && error->sqlite_code == DQLC_INTERRUPT);
@@ -159,10 +161,14 @@ static int
 repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response **response) {
     for (int64_t backoff = 0;;) {
         struct origin origin = {0};
+        if (client->call.is_script) {
+            if (request->session_id) dqlc_close_session(client, request->session_id);
+            request->session_id = ++client->last_session_id;
+        }
         int status = attempt(client, request, &origin, response);
         bool is_resolved = status != DQLITE_CLIENT_OK && request->exactly_once_session && is_resolvable(client);
         if (is_resolved) status = resolve(client, request, origin, response);
-        if (client->transaction && traits.may_commit &&
+        if (client->transaction && (client->call.has_end ? client->call.has_committed : traits.may_commit) &&
             (status == DQLITE_CLIENT_OK || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED)) {
             client->is_in_doubt = true;
         }
@@ -179,7 +185,7 @@ repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits t
     }
 }
 
-// SQLite rolls back the transaction after some errors, which their codes do not tell. The next request does.
+// SQLite rolls back the transaction after some errors. If the node has not said whether it has, the next request tells.
 static void check_transaction(dqlite_client *client) {
     struct dqlc_error error = client->error;
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
@@ -208,7 +214,9 @@ int dqlc_run(
     client->call.may_commit = traits.may_commit;
     client->call.ends_transaction = traits.ends_transaction;
     client->call.expected = expected;
+    client->call.is_script = traits.is_script && !client->transaction && expected == DQLITE__RESPONSE__BODY_RESULT;
     request->wants_commit_index = expected == DQLITE__RESPONSE__BODY_RESULT || expected == DQLITE__RESPONSE__BODY_ROWS;
+    request->wants_end = client->transaction ? !client->is_snapshot : !traits.only_reads;
     if (client->transaction) {
         request->session_id = client->transaction;
         request->in_transaction = !client->is_snapshot;
@@ -219,7 +227,18 @@ int dqlc_run(
     if (request->in_transaction) request->sends_heartbeats = client->link && client->link->needs_heartbeats;
     status = repeat(client, request, traits, response);
     bool has_failed = status != DQLITE_CLIENT_OK && client->error.sqlite_code != 0 && !client->is_rolled_back;
-    if (has_failed && request->in_transaction && !traits.ends_transaction && client->link) check_transaction(client);
+    bool is_inside = request->in_transaction && !traits.ends_transaction;
+    if (has_failed && is_inside && client->link && !client->call.has_end) check_transaction(client);
+    // The program's own COMMIT or ROLLBACK has succeeded.
+    if (status == DQLITE_CLIENT_OK && is_inside && client->call.has_end && !client->call.is_in_transaction) {
+        dqlc_end_transaction(client);
+    }
+    if (client->call.is_script) {
+        if (status == DQLITE_CLIENT_OK && (status = dqlc_check_script(client, request->session_id)) != DQLITE_CLIENT_OK) {
+            dqlc_response_free(*response);
+        }
+        dqlc_close_session(client, request->session_id);
+    }
     dqlc_unlock(client);
     return status;
 }

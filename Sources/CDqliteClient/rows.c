@@ -81,8 +81,8 @@ static int start(dqlite_client_stmt *stmt) {
     request.query_sql = &query;
     int status = dqlc_run(client, &request, stmt->traits, DQLITE__RESPONSE__BODY_ROWS, &stmt->part);
     if (status != DQLITE_CLIENT_OK) return status;
-    // A result with rows has no counts, and those of an earlier statement would mislead.
-    if (stmt->traits.changes_rows) {
+    // Only the last part has the counts, or none if the node is older. Those of an earlier statement would mislead.
+    if (stmt->traits.changes_rows && !client->call.has_end) {
         client->changes = -1;
         client->last_insert_rowid = 0;
     }
@@ -161,7 +161,7 @@ int dqlite_client_step(dqlite_client_stmt *stmt) {
     dqlite_client *client = stmt->client;
     int status = DQLITE_CLIENT_OK;
     if (stmt->traits.changes_rows && !stmt->traits.may_return_rows) {
-        // Only the response to this request has the counts.
+        // With this request, an older node sends the counts too.
         status = dqlite_client_execute(stmt);
         return status == DQLITE_CLIENT_OK ? DQLITE_CLIENT_DONE : status;
     } else if (!stmt->part) {

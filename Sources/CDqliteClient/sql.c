@@ -1,5 +1,5 @@
-// Decides from the text of SQL whether it can write or commit. In doubt, it can. SQLScanner does the same in Swift.
-// Also finds the names of its parameters.
+// Reads the tokens of SQL as SQLite does, to tell reads from writes, and to find the names of parameters. The module
+// DqliteSQL does the same in Swift.
 #include "internal.h"
 
 static bool is_in_word(unsigned char byte) {
@@ -16,10 +16,11 @@ static const char *after(const char *text, const char *end) {
 
 static const char *skip_blanks(const char *text) {
     for (;;) {
-        text += strspn(text, " \t\n\v\f\r");
+        // A vertical tab is white space only after other white space.
+        if (*text != '\v') text += strspn(text, " \t\n\v\f\r");
         if (text[0] == '-' && text[1] == '-') {
-            text = after(text + 2, "\n");
-        } else if (text[0] == '/' && text[1] == '*') {
+            text += strcspn(text, "\n");
+        } else if (text[0] == '/' && text[1] == '*' && text[2]) {
             text = after(text + 2, "*/");
         } else if (strncmp(text, "\xef\xbb\xbf", 3) == 0) {
             // SQLite treats a byte order mark as whitespace.
@@ -30,17 +31,31 @@ static const char *skip_blanks(const char *text) {
     }
 }
 
+static bool is_parameter(const char *token) {
+    if (!strchr("$@:#", *token)) return *token == '?';
+    for (token++; strncmp(token, "::", 2) == 0;) token += 2;
+    return is_in_word((unsigned char)*token);
+}
+
+// A number or an operator can count as several tokens, which makes no difference here.
 static const char *skip_token(const char *text) {
     // A doubled quote looks like two strings, which has the same effect.
     if (strchr("'\"`[", *text)) return after(text + 1, (char[]){*text == '[' ? ']' : *text, 0});
-    const char *end = text;
-    while (is_in_word((unsigned char)*end)) end++;
+    const char *end = text + 1;
+    if (*text == '?') return end + strspn(end, "0123456789");
+    if (!is_parameter(text)) {
+        while (is_in_word((unsigned char)*text) && is_in_word((unsigned char)*end)) end++;
+        return end;
+    }
+    while (is_in_word((unsigned char)*end) || strncmp(end, "::", 2) == 0) end += *end == ':' ? 2 : 1;
     // A parameter of the form $name(...) can contain quotes and semicolons.
-    bool is_parameter = *text == '$' || (end == text && strchr("@:#", *text));
-    if (end == text) end++;
-    while (is_parameter && (is_in_word((unsigned char)*end) || strncmp(end, "::", 2) == 0)) end += *end == ':' ? 2 : 1;
-    if (*text == '?') end += strspn(end, "0123456789");
-    return is_parameter && *end == '(' ? after(end, ")") : end;
+    if (*end != '(') return end;
+    end += strcspn(end, ") \t\n\v\f\r");
+    return end + (*end == ')');
+}
+
+static const char *next_token(const char *token) {
+    return *token ? skip_blanks(skip_token(token)) : token;
 }
 
 // `word` is in lowercase. This comparison, unlike strncasecmp, does not depend on the locale.
@@ -51,38 +66,60 @@ static bool is_word(const char *token, const char *word) {
     return !is_in_word((unsigned char)*token);
 }
 
-static bool is_parameter(const char *token) {
-    if (!strchr("$@:#", *token)) return *token == '?';
-    for (token++; strncmp(token, "::", 2) == 0;) token += 2;
-    return is_in_word((unsigned char)*token);
+static const char *first_token(const char *sql) {
+    for (sql = skip_blanks(sql); *sql == ';';) sql = next_token(sql);
+    return sql;
 }
 
-// REPLACE is also a function, and can be a name.
-static bool begins_change(const char *token) {
-    return is_word(token, "insert") || is_word(token, "update") || is_word(token, "delete") ||
-           (is_word(token, "replace") && is_word(skip_blanks(skip_token(token)), "into"));
+static bool is_trigger(const char *token) {
+    if (is_word(token, "explain")) token = next_token(token);
+    if (is_word(token, "query")) token = next_token(next_token(token));
+    if (!is_word(token, "create")) return false;
+    token = next_token(token);
+    return is_word(is_word(token, "temp") || is_word(token, "temporary") ? next_token(token) : token, "trigger");
+}
+
+const char *dqlc_sql_skip_statement(const char *sql) {
+    const char *token = first_token(sql);
+    // The statements in the body of a trigger have semicolons too. The trigger ends with `; END ;`.
+    for (bool is_in_body = is_trigger(token); *token; token = next_token(token)) {
+        if (*token != ';') continue;
+        if (!is_in_body) return token + 1;
+        const char *next = next_token(token);
+        if (is_word(next, "end") && *next_token(next) == ';') is_in_body = false;
+    }
+    return token;
+}
+
+// Returns the first token of a statement after its common tables.
+static const char *verb(const char *token) {
+    if (!is_word(token, "with")) return token;
+    for (int depth = 0; *token; token = next_token(token)) {
+        depth += (*token == '(') - (*token == ')');
+        // AS follows the names of a table's columns, and a comma or the statement follows its query.
+        const char *next = next_token(token);
+        if (*token == ')' && depth == 0 && *next != ',' && !is_word(next, "as")) return next;
+    }
+    return token;
 }
 
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
-    const char *first = skip_blanks(sql);
-    while (*first == ';') first = skip_blanks(first + 1);
-    bool has_with = is_word(first, "with"), starts_statement = true;
-    struct dqlc_sql_traits traits = {.only_reads = has_with || is_word(first, "select") || is_word(first, "values")};
-    for (const char *token = first; *token; token = skip_blanks(skip_token(token))) {
-        if (starts_statement && *token != ';') {
-            if (token != first) traits.only_reads = false;
-            if (is_word(token, "begin")) traits.begins = true;
-            // This includes the END of CREATE TRIGGER.
-            if (is_word(token, "commit") || is_word(token, "end")) traits.may_commit = true;
-        }
-        if ((has_with || token == first) && begins_change(token)) {
-            traits.only_reads = false;
-            traits.changes_rows = true;
-        }
+    struct dqlc_sql_traits traits = {0};
+    size_t statements = 0, pragmas = 0;
+    for (const char *first = first_token(sql); *first; first = first_token(dqlc_sql_skip_statement(first))) {
+        statements++;
+        pragmas += is_word(first, "pragma");
+        if (is_word(first, "commit") || is_word(first, "end")) traits.may_commit = true;
+    }
+    for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
         if (is_word(token, "returning")) traits.may_return_rows = true;
         if (is_parameter(token)) traits.has_parameters = true;
-        starts_statement = *token == ';';
     }
+    const char *first = verb(first_token(sql));
+    traits.only_reads = statements == 1 && (is_word(first, "select") || is_word(first, "values"));
+    traits.changes_rows =
+        is_word(first, "insert") || is_word(first, "replace") || is_word(first, "update") || is_word(first, "delete");
+    traits.is_script = statements > 1 && statements > pragmas;
     return traits;
 }
 
@@ -96,7 +133,7 @@ static bool is_among(const char *name, size_t size, char *const *names, size_t c
 // As in SQLite, a parameter gets the index after the highest so far, unless it has a number or repeats a name.
 bool dqlc_sql_name_parameters(const char *sql, char **names, size_t count) {
     size_t highest = 0;
-    for (const char *token = skip_blanks(sql); *token; token = skip_blanks(skip_token(token))) {
+    for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
         if (!is_parameter(token)) continue;
         size_t size = (size_t)(skip_token(token) - token);
         if (*token != '?' && is_among(token, size, names, highest)) continue;

@@ -4,8 +4,6 @@
 // which would be lost with each session and each leader.
 #include "internal.h"
 
-#include <stdio.h>
-
 // SQLite allows 32,766 parameters by default, and 250,000 on Debian.
 enum { MAXIMUM_PARAMETERS = 1 << 18 };
 
@@ -15,10 +13,6 @@ static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct d
     request.exec_sql = exec;
     Dqlite__Response *response;
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_RESULT, &response);
-    if (status == DQLITE_CLIENT_ERROR && traits.begins) {
-        size_t size = strlen(client->error.message);
-        snprintf(client->error.message + size, sizeof client->error.message - size, "; use dqlite_client_begin()");
-    }
     if (status != DQLITE_CLIENT_OK) return status;
     client->changes = (int64_t)response->result->rows_affected;
     client->last_insert_rowid = response->result->last_insert_rowid;
@@ -47,13 +41,16 @@ int dqlc_check_parameters(const dqlite_client_stmt *stmt, struct dqlc_error *err
     return DQLITE_CLIENT_OK;
 }
 
+static int check_idle(dqlite_client_stmt *stmt) {
+    if (!stmt->part) return DQLITE_CLIENT_OK;
+    return dqlc_fail(
+        &stmt->client->error, DQLITE_CLIENT_MISUSE,
+        "the rows of this statement are still being read; step to their end, or reset the statement");
+}
+
 int dqlc_enter_statement(dqlite_client_stmt *stmt) {
-    if (stmt->part) {
-        return dqlc_fail(
-            &stmt->client->error, DQLITE_CLIENT_MISUSE,
-            "the rows of this statement are still being read; step to their end, or reset the statement");
-    }
-    int status = dqlc_check_parameters(stmt, &stmt->client->error);
+    int status = check_idle(stmt);
+    if (status == DQLITE_CLIENT_OK) status = dqlc_check_parameters(stmt, &stmt->client->error);
     return status == DQLITE_CLIENT_OK ? dqlc_enter(stmt->client) : status;
 }
 
@@ -168,8 +165,9 @@ const char *dqlite_client_parameter_name(const dqlite_client_stmt *stmt, int ind
     return index >= 1 && (size_t)index <= stmt->parameter_count ? stmt->names[index - 1] : NULL;
 }
 
-// Replaces a parameter with a value of the given kind, and returns the value, or NULL if there is no such parameter.
+// Replaces a parameter with a value of the given kind, and returns the value, or NULL if that is a misuse.
 static Dqlite__Value *bind_kind(dqlite_client_stmt *stmt, int index, Dqlite__Value__KindCase kind) {
+    if (stmt->client->options[DQLITE_CLIENT_STRICT_BINDS] && check_idle(stmt) != DQLITE_CLIENT_OK) return NULL;
     if (index < 1 || (size_t)index > stmt->parameter_count) {
         dqlc_fail(
             &stmt->client->error, DQLITE_CLIENT_MISUSE, "there is no parameter %d; the statement has %zu, from 1 on",

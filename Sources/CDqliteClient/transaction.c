@@ -56,10 +56,30 @@ void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
 }
 
 // Closing the session also rolls back a transaction that SQLite has kept open after a failed COMMIT.
-static void end(dqlite_client *client) {
+void dqlc_end_transaction(dqlite_client *client) {
+    if (!client->transaction) return;
     dqlc_close_session(client, client->transaction);
     client->transaction = 0;
     client->is_in_doubt = client->is_snapshot = false;
+}
+
+int dqlc_check_script(dqlite_client *client, uint64_t session_id) {
+    struct dqlc_call script = client->call;
+    int outcome = script.has_committed ? DQLITE_CLIENT_COMMITTED : DQLITE_CLIENT_NOT_COMMITTED;
+    if (!script.has_end) {
+        // An older node does not say that, but ROLLBACK fails without a transaction.
+        struct dqlc_error error = client->error;
+        script.is_in_transaction =
+            client->link && run(client, session_id, "ROLLBACK", (struct dqlc_sql_traits){.only_reads = true}) == DQLITE_CLIENT_OK;
+        client->error = error;
+        outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
+    }
+    if (!script.is_in_transaction) return DQLITE_CLIENT_OK;
+    dqlc_fail(
+        &client->error, DQLITE_CLIENT_ERROR,
+        "the script has left a transaction open, which was rolled back; end it with COMMIT, or use dqlite_client_begin()");
+    client->error.outcome = outcome;
+    return client->error.code;
 }
 
 void dqlc_reset_readers(dqlite_client *client) {
@@ -88,7 +108,7 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
     status = open_transaction(client, session_id, mode);
     client->transaction = session_id;
     client->is_rolled_back = false;
-    if (status != DQLITE_CLIENT_OK) end(client);
+    if (status != DQLITE_CLIENT_OK) dqlc_end_transaction(client);
     return status;
 }
 
@@ -98,7 +118,7 @@ int dqlite_client_commit(dqlite_client *client) {
     if (status != DQLITE_CLIENT_OK) return status;
     struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
     if (!client->is_snapshot) status = run(client, client->transaction, "COMMIT", traits);
-    end(client);
+    dqlc_end_transaction(client);
     return status;
 }
 
@@ -113,6 +133,6 @@ void dqlite_client_rollback(dqlite_client *client) {
         int status = run(client, client->transaction, "ROLLBACK", (struct dqlc_sql_traits){0});
         if (status != DQLITE_CLIENT_OK && status != DQLITE_CLIENT_TRANSACTION_ENDED) dqlc_disconnect(client);
     }
-    end(client);
+    dqlc_end_transaction(client);
     client->error = error;
 }

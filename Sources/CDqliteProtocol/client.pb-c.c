@@ -1582,6 +1582,51 @@ void   dqlite__failure_response__free_unpacked
   assert(message->base.descriptor == &dqlite__failure_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__statement_end__init
+                     (Dqlite__StatementEnd         *message)
+{
+  static const Dqlite__StatementEnd init_value = DQLITE__STATEMENT_END__INIT;
+  *message = init_value;
+}
+size_t dqlite__statement_end__get_packed_size
+                     (const Dqlite__StatementEnd *message)
+{
+  assert(message->base.descriptor == &dqlite__statement_end__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__statement_end__pack
+                     (const Dqlite__StatementEnd *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__statement_end__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__statement_end__pack_to_buffer
+                     (const Dqlite__StatementEnd *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__statement_end__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__StatementEnd *
+       dqlite__statement_end__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__StatementEnd *)
+     protobuf_c_message_unpack (&dqlite__statement_end__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__statement_end__free_unpacked
+                     (Dqlite__StatementEnd *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__statement_end__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__server_response__init
                      (Dqlite__ServerResponse         *message)
 {
@@ -3744,7 +3789,7 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     offsetof(Dqlite__ClusterRequest, raise_version),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -3756,7 +3801,7 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     offsetof(Dqlite__ClusterRequest, reports_copy),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -3768,7 +3813,7 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     offsetof(Dqlite__ClusterRequest, copy_index),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -3780,7 +3825,7 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     offsetof(Dqlite__ClusterRequest, reads_pages),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -3792,7 +3837,7 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     offsetof(Dqlite__ClusterRequest, lists_databases),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -3804,7 +3849,7 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     offsetof(Dqlite__ClusterRequest, reports_status),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -3816,7 +3861,7 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     offsetof(Dqlite__ClusterRequest, uploads),
     &dqlite__upload__descriptor,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
 };
@@ -4399,7 +4444,7 @@ const ProtobufCMessageDescriptor dqlite__weight_request__descriptor =
   (ProtobufCMessageInit) dqlite__weight_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[8] =
+static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[9] =
 {
   {
     "code",
@@ -4497,10 +4542,23 @@ static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "end",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__FailureResponse, optional_end_case),
+    offsetof(Dqlite__FailureResponse, end),
+    &dqlite__statement_end__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   4,   /* field[4] = awaited_write_lock */
   0,   /* field[0] = code */
+  8,   /* field[8] = end */
   6,   /* field[6] = failed_statement */
   7,   /* field[7] = is_safe_to_log */
   3,   /* field[3] = leader_address */
@@ -4511,7 +4569,7 @@ static const unsigned dqlite__failure_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__failure_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 8 }
+  { 0, 9 }
 };
 const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
 {
@@ -4521,11 +4579,101 @@ const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
   "Dqlite__FailureResponse",
   "dqlite",
   sizeof(Dqlite__FailureResponse),
-  8,
+  9,
   dqlite__failure_response__field_descriptors,
   dqlite__failure_response__field_indices_by_name,
   1,  dqlite__failure_response__number_ranges,
   (ProtobufCMessageInit) dqlite__failure_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__statement_end__field_descriptors[5] =
+{
+  {
+    "in_transaction",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementEnd, in_transaction),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "has_committed",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementEnd, has_committed),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "changes_rows",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementEnd, changes_rows),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "last_insert_rowid",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementEnd, last_insert_rowid),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "rows_affected",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementEnd, rows_affected),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__statement_end__field_indices_by_name[] = {
+  2,   /* field[2] = changes_rows */
+  1,   /* field[1] = has_committed */
+  0,   /* field[0] = in_transaction */
+  3,   /* field[3] = last_insert_rowid */
+  4,   /* field[4] = rows_affected */
+};
+static const ProtobufCIntRange dqlite__statement_end__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor dqlite__statement_end__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.StatementEnd",
+  "StatementEnd",
+  "Dqlite__StatementEnd",
+  "dqlite",
+  sizeof(Dqlite__StatementEnd),
+  5,
+  dqlite__statement_end__field_descriptors,
+  dqlite__statement_end__field_indices_by_name,
+  1,  dqlite__statement_end__number_ranges,
+  (ProtobufCMessageInit) dqlite__statement_end__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__server_response__field_descriptors[2] =
@@ -4742,7 +4890,7 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     offsetof(Dqlite__ServersResponse, version),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -4754,7 +4902,7 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     offsetof(Dqlite__ServersResponse, copies),
     &dqlite__copy_report__descriptor,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -4766,7 +4914,7 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     offsetof(Dqlite__ServersResponse, lists_databases),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -4778,7 +4926,7 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     offsetof(Dqlite__ServersResponse, databases),
     NULL,
     &protobuf_c_empty_string,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -4790,7 +4938,7 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     offsetof(Dqlite__ServersResponse, reports),
     &dqlite__node_report__descriptor,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -4802,7 +4950,7 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     offsetof(Dqlite__ServersResponse, accepts_upload),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
 };
@@ -6209,7 +6357,7 @@ static const ProtobufCFieldDescriptor dqlite__database_response__field_descripto
     offsetof(Dqlite__DatabaseResponse, shares_connections),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -6221,7 +6369,7 @@ static const ProtobufCFieldDescriptor dqlite__database_response__field_descripto
     offsetof(Dqlite__DatabaseResponse, serves_local_reads),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -6343,7 +6491,7 @@ const ProtobufCMessageDescriptor dqlite__statement_response__descriptor =
   (ProtobufCMessageInit) dqlite__statement_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__result_response__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__result_response__field_descriptors[3] =
 {
   {
     "last_insert_rowid",
@@ -6369,15 +6517,28 @@ static const ProtobufCFieldDescriptor dqlite__result_response__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "end",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__ResultResponse, optional_end_case),
+    offsetof(Dqlite__ResultResponse, end),
+    &dqlite__statement_end__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__result_response__field_indices_by_name[] = {
+  2,   /* field[2] = end */
   0,   /* field[0] = last_insert_rowid */
   1,   /* field[1] = rows_affected */
 };
 static const ProtobufCIntRange dqlite__result_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor dqlite__result_response__descriptor =
 {
@@ -6387,14 +6548,14 @@ const ProtobufCMessageDescriptor dqlite__result_response__descriptor =
   "Dqlite__ResultResponse",
   "dqlite",
   sizeof(Dqlite__ResultResponse),
-  2,
+  3,
   dqlite__result_response__field_descriptors,
   dqlite__result_response__field_indices_by_name,
   1,  dqlite__result_response__number_ranges,
   (ProtobufCMessageInit) dqlite__result_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__rows_response__field_descriptors[4] =
+static const ProtobufCFieldDescriptor dqlite__rows_response__field_descriptors[5] =
 {
   {
     "columns",
@@ -6444,17 +6605,30 @@ static const ProtobufCFieldDescriptor dqlite__rows_response__field_descriptors[4
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "end",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__RowsResponse, optional_end_case),
+    offsetof(Dqlite__RowsResponse, end),
+    &dqlite__statement_end__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__rows_response__field_indices_by_name[] = {
   0,   /* field[0] = columns */
   3,   /* field[3] = declared_types */
+  4,   /* field[4] = end */
   2,   /* field[2] = more */
   1,   /* field[1] = values */
 };
 static const ProtobufCIntRange dqlite__rows_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__rows_response__descriptor =
 {
@@ -6464,7 +6638,7 @@ const ProtobufCMessageDescriptor dqlite__rows_response__descriptor =
   "Dqlite__RowsResponse",
   "dqlite",
   sizeof(Dqlite__RowsResponse),
-  4,
+  5,
   dqlite__rows_response__field_descriptors,
   dqlite__rows_response__field_indices_by_name,
   1,  dqlite__rows_response__number_ranges,

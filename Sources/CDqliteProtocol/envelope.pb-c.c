@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[55] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[56] =
 {
   {
     "request_id",
@@ -603,7 +603,7 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[55] =
     offsetof(Dqlite__Request, resolve_after),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -1059,7 +1059,7 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[55] =
     offsetof(Dqlite__Request, awaits_change),
     NULL,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -1069,6 +1069,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[55] =
     PROTOBUF_C_TYPE_BOOL,
     0,   /* quantifier_offset */
     offsetof(Dqlite__Request, accepts_early_response),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "wants_end",
+    1006,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, wants_end),
     NULL,
     NULL,
     0,             /* flags */
@@ -1129,6 +1141,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   39,   /* field[39] = verify */
   51,   /* field[51] = wants_commit_index */
   50,   /* field[50] = wants_declared_types */
+  55,   /* field[55] = wants_end */
   35,   /* field[35] = weight */
   3,   /* field[3] = window */
 };
@@ -1139,7 +1152,7 @@ static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
   { 276, 36 },
   { 300, 37 },
   { 1000, 49 },
-  { 0, 55 }
+  { 0, 56 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1149,7 +1162,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  55,
+  56,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   5,  dqlite__request__number_ranges,

@@ -1,3 +1,4 @@
+import DqliteProtocol
 import DqliteTransport
 
 /// An error of a connection or a statement.
@@ -117,6 +118,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         var transactionID: UInt64?
         var cause: Cause?
         var failedStatement: Int?
+        var end: StatementEnd?
     }
 
     // A class keeps the size of the error at one word.
@@ -177,6 +179,9 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
 
     /// The ID of the transaction whose statement failed, or `nil` if the statement was not part of a transaction.
     var transactionID: UInt64? { self.content.transactionID }
+
+    /// What the node says that the request has done, or `nil` if it has not said that.
+    var end: StatementEnd? { self.content.end }
 
     /// The reason for a rejection, from a field of the response if it has one.
     var cause: Cause? { self.content.cause ?? self.server?.causeInMessage }
@@ -242,6 +247,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     /// Returns the same error with another outcome.
     package func with(outcome: Outcome) -> DqliteError { self.changed { $0.outcome = outcome } }
     func with(failedStatement: Int) -> DqliteError { self.changed { $0.failedStatement = failedStatement } }
+    func with(end: StatementEnd) -> DqliteError { self.changed { $0.end = end } }
     func with(cause: Cause) -> DqliteError { self.changed { $0.cause = cause } }
 
     /// Returns the same error, marked as the error of a statement in `transaction`. Does not mark it if `transaction`

@@ -1,5 +1,4 @@
-import CSQLite
-import DqliteClient
+import DqliteSQL
 
 /// A statement of a script, or a command such as `.tables`.
 struct ScriptStatement {
@@ -45,96 +44,87 @@ struct StatementSplitter {
     private var text: [UInt8] = []
     /// The position and the line of the next statement's first token, or `nil` if it has not arrived.
     private var start: (position: Int, line: Int)?
-    /// The end of the text that the scanner has processed.
-    private var position = 0
+    private var cursor = SQLCursor()
+    /// The line at the cursor.
     private var line = 1
-    private var scanner = SQLScanner()
-    private var isAfterReturnInComment = false
+    private var ends = SQLStatementEnds()
 
     /// Whether a statement or a comment has begun but not ended.
-    var isIncomplete: Bool { self.start != nil || self.scanner.isInText }
+    var isIncomplete: Bool { self.start != nil || self.cursor.tail?.kind ?? .space != .space }
 
     mutating func append(_ bytes: [UInt8]) { self.text += bytes }
 
     /// Returns the next statement, or `nil` if more text is needed.
     mutating func next() throws(ScriptFailure) -> ScriptStatement? {
-        while self.position < self.text.count {
-            let byte = self.text[self.position]
-            self.position += 1
-            try self.check(byte)
-            if byte == UInt8(ascii: "\n") { self.line += 1 }
-            if self.ends(with: byte) { return try self.take(upTo: self.position - 1) }
-        }
-        let consumed = self.start?.position ?? self.position
+        if let end = try self.findEnd(isComplete: false) { return try self.take(upTo: end) }
+        let consumed = self.start?.position ?? self.cursor.position
         self.text.removeFirst(consumed)
-        self.position -= consumed
+        self.cursor.dropFirst(consumed)
         self.start?.position = 0
-        if let start = self.start, self.text.count > Self.maximumSize {
-            throw ScriptFailure("the statement is longer than 64 MiB; a quote may be missing", at: "line \(start.line)")
-        }
-        return nil
+        guard self.text.count > Self.maximumSize else { return nil }
+        throw ScriptFailure(
+            "the statement is longer than 64 MiB; a quote may be missing", at: "line \(self.start?.line ?? self.line)")
     }
 
     /// Returns the statement after the last semicolon, if there is one. Call this at the end of the input.
     mutating func finish() throws(ScriptFailure) -> ScriptStatement? {
-        if self.scanner.isInComment, !self.scanner.isInLineComment {
-            throw ScriptFailure("the input ends inside a comment; add */", at: "line \(self.line)")
-        }
-        return try self.take(upTo: self.text.count)
+        let isInComment = self.cursor.isInComment && !self.cursor.isInLineComment
+        let end = try self.findEnd(isComplete: true)
+        if isInComment { throw ScriptFailure("the input ends inside a comment; add */", at: "line \(self.line)") }
+        return try self.take(upTo: end ?? self.text.count)
     }
 
-    private mutating func check(_ byte: UInt8) throws(ScriptFailure) {
-        guard byte != 0 else {
+    /// Returns the position of the next semicolon that ends a statement, or of the line feed that ends a command.
+    private mutating func findEnd(isComplete: Bool) throws(ScriptFailure) -> Int? {
+        while case let position = self.cursor.position, position < self.text.count {
+            if self.start?.position ?? position == position, self.text[position].beginsCommand {
+                self.start = (position, self.line)
+                guard let end = self.text[position...].firstIndex(of: 10) ?? (isComplete ? self.text.count : nil) else {
+                    return nil
+                }
+                try self.pass(position..<end)
+                self.cursor = SQLCursor(at: end)
+                return end
+            }
+            guard let token = self.text.withUnsafeBytes({ self.cursor.next(in: $0, isComplete: isComplete) }) else {
+                return nil
+            }
+            let isBlank = token.kind == .space || token.isComment
+            if self.start == nil, !isBlank, token.kind != .semicolon { self.start = (position, self.line) }
+            try self.pass(token.range)
+            // SQLite would take all later lines for a part of the comment.
+            if token.kind == .lineComment, !self.text[token.range].drop(while: { $0 != 13 }).allSatisfy(\.isSpace) {
+                throw ScriptFailure(
+                    "a comment ends with a carriage return but no line feed; convert the input with \"tr '\\r' '\\n'\"",
+                    at: "line \(self.line)")
+            }
+            if !isBlank, self.text.withUnsafeBytes({ self.ends.take(token, in: $0) }), self.start != nil {
+                return position
+            }
+        }
+        return nil
+    }
+
+    /// Counts the lines of some bytes, and checks them.
+    private mutating func pass(_ range: Range<Int>) throws(ScriptFailure) {
+        for byte in self.text[range] {
+            if byte == 10 { self.line += 1 }
+            guard byte == 0 else { continue }
             throw ScriptFailure(
                 "the input contains a NUL byte; if it is UTF-16, convert it with \"iconv -f UTF-16 -t UTF-8\"",
                 at: "line \(self.line)")
         }
-        guard self.scanner.isInLineComment else { return }
-        // SQLite would take all later lines for a part of the comment.
-        if self.isAfterReturnInComment, !byte.isSpace {
-            throw ScriptFailure(
-                "a comment ends with a carriage return but no line feed; convert the input with \"tr '\\r' '\\n'\"",
-                at: "line \(self.line)")
-        }
-        if byte == UInt8(ascii: "\r") { self.isAfterReturnInComment = true }
-        if byte == UInt8(ascii: "\n") { self.isAfterReturnInComment = false }
-    }
-
-    /// Processes the byte before `position`. Returns `true` if it ends a statement.
-    private mutating func ends(with byte: UInt8) -> Bool {
-        guard let start = self.start?.position else {
-            if !self.scanner.isInText, !byte.isSpace, byte != UInt8(ascii: ";") {
-                self.start = (self.position - 1, self.line)
-            }
-            self.scanner.scan(byte)
-            return false
-        }
-        if self.text[start].beginsCommand { return byte == UInt8(ascii: "\n") }
-        self.scanner.scan(byte)
-        // The first token may turn out to be a comment or a byte order mark.
-        let length = self.position - start
-        if length == 2 && self.scanner.isInComment || length == 3 && self.text[start...].starts(with: "\u{feff}".utf8) {
-            self.start = nil
-            return false
-        }
-        guard byte == UInt8(ascii: ";"), !self.scanner.isInText else { return false }
-        // The body of a trigger also contains semicolons. Only CREATE and EXPLAIN can begin one.
-        guard "ce".utf8.contains(self.text[start] | 0x20) else { return true }
-        return sqlite3_complete(String(decoding: self.text[start..<self.position], as: UTF8.self)) != 0
     }
 
     private mutating func take(upTo end: Int) throws(ScriptFailure) -> ScriptStatement? {
         guard let start = self.start else { return nil }
         self.start = nil
-        var bytes = self.text[start.position..<end]
+        var bytes = Array(self.text[start.position..<end])
         if let text = String(validating: bytes, as: UTF8.self) { return ScriptStatement(text, line: start.line) }
         // The encoding of comments does not matter, unless they become a part of the schema.
         if !["CREATE", "ALTER"].contains(ScriptStatement.keyword(of: bytes)) {
-            var scanner = SQLScanner()
-            for index in bytes.indices {
-                scanner.scan(bytes[index])
-                if scanner.isInComment, bytes[index] >= 0x80 { bytes[index] = UInt8(ascii: "?") }
-            }
+            let comments = bytes.withUnsafeBytes { SQLTokens($0, includingComments: true).filter(\.isComment) }
+            for index in comments.flatMap(\.range) where bytes[index] >= 0x80 { bytes[index] = UInt8(ascii: "?") }
         }
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         if let index = lines.firstIndex(where: { String(validating: $0, as: UTF8.self) == nil }) {

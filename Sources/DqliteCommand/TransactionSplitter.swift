@@ -1,4 +1,5 @@
 import DqliteClient
+import DqliteSQL
 import QueryGeneration
 
 /// Follows the transactions of a script. It decides when to commit an open transaction and begin another one, so that a
@@ -21,7 +22,7 @@ struct TransactionSplitter {
 
     /// Returns `true` if the statement rolls back the whole transaction, and not only to a savepoint.
     static func rollsBack(_ statement: ScriptStatement) -> Bool {
-        statement.keyword == "ROLLBACK" && !SQLScanner.tokens(of: statement.text).contains("to")
+        statement.keyword == "ROLLBACK" && !SQLText.words(of: statement.text).contains("to")
     }
 
     /// Returns whether the author of a statement expects a transaction to be open after it, or `nil` if the statement
@@ -44,7 +45,7 @@ struct TransactionSplitter {
         let start = statement.lastLine
         let line = statement.text[start...].drop(while: \.isWhitespace)
         guard start > statement.text.startIndex, ScriptStatement.keyword(of: line.utf8) == "BEGIN",
-            SQLScanner.tokens(of: String(line)).count == 1
+            SQLText.words(of: String(line)).count == 1
         else { return nil }
         return String(statement.text[..<start])
     }

@@ -16,8 +16,8 @@ package enum TypedText: Sendable {
     case uuid(UUID)
     /// A JSON array with the stored forms of these values.
     case list([TypedText])
-    /// A JSON array with the JSON forms of values. The payload is the array with their stored forms.
-    case array(String)
+    /// A JSON array with the JSON forms of values. The text is the array with their stored forms.
+    indirect case array(String, first: TypedText)
 
     /// The value as the library writes it into JSON.
     package var json: String {
@@ -27,7 +27,7 @@ package enum TypedText: Sendable {
         case .day(let day): "\"\(day)\""
         case .uuid(let uuid): "\"\(uuid.uuidString)\""
         case .list(let elements): "[\(elements.map(\.json).joined(separator: ","))]"
-        case .array(let text): text
+        case .array(let text, _): text
         }
     }
 }

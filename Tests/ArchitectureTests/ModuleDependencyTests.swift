@@ -10,6 +10,7 @@ import Testing
         "DqliteFraming": ["DqliteProtocol", "DqliteWire", "NIOCore"],
         "DqliteMembership": [],
         "DqliteRaft": [],
+        "DqliteSQL": [],
         "DqliteThreads": [],
         "DqliteTransport": [
             "DqliteMembership", "DqliteThreads", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
@@ -19,7 +20,8 @@ import Testing
         ],
         "DqliteLog": ["CChecksum", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
         "DqliteEngine": [
-            "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire",
+            "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteSQL", "DqliteThreads",
+            "DqliteWire",
         ],
         "DqliteNode": [
             "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
@@ -30,7 +32,7 @@ import Testing
         "DqliteClient": [
             "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteValues", "DqliteWire",
             "Foundation", "FoundationEssentials", "CoreMetrics", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
-            "Tracing",
+            "Tracing", "DqliteSQL",
         ],
         "DqliteServerStores": ["CSQLite", "DqliteClient", "Foundation", "NIOPosix", "Yams"],
         "Dqlite": [
@@ -43,7 +45,7 @@ import Testing
         ],
         "DqliteCommand": [
             "ArgumentParser", "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode", "DqliteTransport",
-            "Logging", "NIOCore", "NIOPosix",
+            "DqliteSQL", "Logging", "NIOCore", "NIOPosix",
             "Foundation", "FoundationEssentials", "QueryGeneration", "ServiceLifecycle", "UnixSignals",
         ],
     ]

@@ -56,6 +56,9 @@ import Testing
                 #"(\.message|[eE]rror\.description|error\)")\??( [=!]= |\.(contains|has\w+fix|starts)\()"#,
             example: #"error.message.contains("not leader")"#, allowed: ["PeerClient.swift"],
             replacement: "a typed cause; only PeerClientError.init may match the messages of released nodes"),
+        Ban(
+            pattern: #""/\*"|"\*/"|ascii: "`""#, example: #"sql.hasPrefix("/*")"#,
+            folders: ["Sources", "Generator/QueryGeneration"], replacement: "SQLTokens"),
     ]
 
     @Test(arguments: bans) func codeUsesTheReplacement(_ ban: Ban) throws {

@@ -76,7 +76,7 @@ void test_batches(const char *addresses) {
                 "INSERT INTO account VALUES (1, 'payer', 100), (2, 'payee', 0)"));
     dqlite_client_batch *batch;
     OK(dqlite_client_batch_new(client, &batch));
-    if (has_old_nodes()) {
+    if (!has_batches()) {
         RUN(old_leader_is_named_as_the_reason, client, batch);
     } else {
         RUN(batch_is_all_or_nothing, client, batch);

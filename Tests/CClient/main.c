@@ -70,14 +70,21 @@ bool has_old_nodes(void) {
     return getenv("OLD_NODES") != NULL;
 }
 
+bool has_batches(void) {
+    return !has_old_nodes() || strcmp(getenv("OLD_NODES"), "0.3.0") != 0;
+}
+
 int main(int argc, char **argv) {
     int files = open_files();
     if (argc == 2 && strcmp(argv[1], "mocks") == 0) {
         test_mocks();
         test_polling();
+    } else if (argc == 3 && strcmp(argv[1], "tokens") == 0) {
+        test_tokens(argv[2]);
     } else if (argc == 3 && strcmp(argv[1], "statements") == 0) {
         test_statements(argv[2]);
         test_reading(argv[2]);
+        test_scripts(argv[2]);
         test_batches(argv[2]);
         test_processes(argv[2]);
         test_live(argv[2], false);
@@ -87,7 +94,7 @@ int main(int argc, char **argv) {
     } else if (argc == 8 && strcmp(argv[1], "tls") == 0) {
         try_tls(argv + 2);
     } else {
-        fputs("usage: tests mocks | statements ADDRESSES | failover ADDRESSES | tls ARGUMENT...\n", stderr);
+        fputs("usage: tests mocks | tokens FILE | statements ADDRESSES | failover ADDRESSES | tls ARGUMENT...\n", stderr);
         return 2;
     }
     // A thread that has looked up a name may still be closing its socket.

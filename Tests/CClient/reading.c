@@ -27,7 +27,8 @@ static void counts_describe_the_last_write(dqlite_client *client, sqlite3 *plain
     OK(dqlite_client_commit(client));
     CHECK(integer(client, "WITH a AS (SELECT replace FROM t) SELECT replace(replace, 5, 6) + 0 FROM a") == 6);
     CHECK(integer(client, "INSERT INTO t (id) VALUES (3) RETURNING id") == 3);
-    CHECK(dqlite_client_changes(client) == -1 && dqlite_client_last_insert_rowid(client) == 0);
+    CHECK(dqlite_client_changes(client) == (has_old_nodes() ? -1 : 1));
+    CHECK(dqlite_client_last_insert_rowid(client) == (has_old_nodes() ? 0 : 3));
 }
 
 static bool are_equal(const char *one, const char *other) {
@@ -67,7 +68,6 @@ static void names_and_types_are_those_of_sqlite(dqlite_client *client, sqlite3 *
     }
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_DECLARED_TYPES, 0));
     FAILS(dqlite_client_exec(client, "INSERT INTO t (id, v) VALUES (1, ?)"), MISUSE, NOT_COMMITTED, "has a parameter");
-    FAILS(dqlite_client_exec(client, "BEGIN; DELETE FROM t; COMMIT"), ERROR, NOT_COMMITTED, "dqlite_client_begin");
 }
 
 #define NUMBERS(limit) "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT " #limit ") "

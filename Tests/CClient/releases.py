@@ -1,6 +1,6 @@
 """Runs each of two programs against the nodes of the other. Start this through scripts/test-old-operations.
 
-Usage: releases.py OLD NEW
+Usage: releases.py NODE_0_3_0 NODE_0_4_0 NEW
 """
 
 import json
@@ -31,7 +31,7 @@ def test_commands(command, node, upgrade_status, upgrade_text):
 
 
 def main():
-    old, new = map(os.path.abspath, sys.argv[1:])
+    old, last, new = map(os.path.abspath, sys.argv[1:])
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
         # The file needs several pieces.
@@ -41,8 +41,8 @@ def main():
         test_commands(old, new, 0, "The cluster has version")
         test_commands(new, old, 1, "supports only version 3; upgrade all nodes first")
         # These tests resolve writes, and await changes.
-        os.environ["OLD_NODES"] = "yes"
-        test_with_sanitizers(old)
+        for os.environ["OLD_NODES"], node in [("0.3.0", old), ("0.4.0", last)]:
+            test_with_sanitizers(node)
 
 
 main()

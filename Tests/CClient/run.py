@@ -83,6 +83,7 @@ def test_with_sanitizers(dqlite):
         *BINDINGS.glob("*.c"), "-lprotobuf-c", "-DDQLITE_CLIENT_OPENSSL", "-lssl", "-lcrypto", "-lsqlite3",
         "-o", "tests")
     run("./tests", "mocks")
+    run("./tests", "tokens", ROOT / "Tests/DqliteSQLTests/statements.txt")
     with running(dqlite, *CALM) as cluster:
         run("./tests", "statements", cluster.members)
     with running(dqlite, *QUICK) as cluster, started("./tests", "failover", cluster.members) as tests:

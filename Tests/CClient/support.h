@@ -28,8 +28,9 @@ dqlite_client_stmt *prepare(dqlite_client *client, const char *sql);
 // Returns the only value of a query.
 int64_t integer(dqlite_client *client, const char *sql);
 void pause_briefly(void);
-// Whether the nodes are those of the release 0.3.0.
+// Whether the nodes are those of the release 0.3.0 or 0.4.0, and whether they know batches, which 0.3.0 does not.
 bool has_old_nodes(void);
+bool has_batches(void);
 // Asks run.py to kill, freeze, or start a node, and waits until it has done so.
 void command(const char *verb, const char *address);
 
@@ -37,6 +38,8 @@ void test_mocks(void);
 void test_polling(void);
 void test_statements(const char *addresses);
 void test_reading(const char *addresses);
+void test_scripts(const char *addresses);
+void test_tokens(const char *path);
 void test_batches(const char *addresses);
 void test_processes(const char *addresses);
 void test_live(const char *addresses, bool has_faults);

@@ -1,3 +1,4 @@
+import DqliteSQL
 import NIOCore
 import Testing
 
@@ -62,15 +63,15 @@ import Testing
             ("SELECT 1; -- a; b", false), ("SELECT 1; /* a */ ", false), ("SELECT 1;SELECT 2", true),
             ("SELECT 1; /* a */ SELECT 2", true), ("SELECT 1; -- a\nSELECT 2", true), ("SELECT '''';x", true),
         ] {
-            #expect(SQLScanner(sql).hasSeveralStatements == several, "\(sql)")
+            #expect(SQLText.hasSeveralStatements(sql) == several, "\(sql)")
         }
-        #expect(SQLScanner.contains("ROLLBACK", in: "insert or rollback into t"))
-        #expect(!SQLScanner.contains("END", in: "INSERT INTO calendar (ending) VALUES (1)"))
+        #expect(SQLText.contains("ROLLBACK", in: "insert or rollback into t"))
+        #expect(!SQLText.contains("END", in: "INSERT INTO calendar (ending) VALUES (1)"))
         for sql in ["end", "COMMIT", "x;COMMIT", "-- a\nEnd;", "/* a */ COMMIT/**/", "x; 'b';END TRANSACTION"] {
-            #expect(SQLScanner.mayCommit(sql), "\(sql)")
+            #expect(SQLText.mayCommit(sql), "\(sql)")
         }
         for sql in ["", "x", "UPDATE t SET a = CASE b WHEN 1 THEN 2 END", "x -- ;\nEND", "x ';COMMIT'", "ENDING"] {
-            #expect(!SQLScanner.mayCommit(sql), "\(sql)")
+            #expect(!SQLText.mayCommit(sql), "\(sql)")
         }
     }
 

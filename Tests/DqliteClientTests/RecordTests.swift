@@ -162,7 +162,7 @@ private func books(_ titles: [String], more: Bool = false) -> Response.Body {
     /// The SQL contains the word REPLACE, so the client cannot tell that the statement is read-only.
     @Test(arguments: [nil, true, false])
     func clientRepeatsStatementMarkedAsReadOnly(_ isReadOnly: Bool?) async throws {
-        let sql = "WITH a (title, year) AS (SELECT replace('a', 'b', 'c'), 1) SELECT * FROM a"
+        let sql = "PRAGMA table_info(book)"
         try await FakeCluster.with(
             .protobuf,
             respond: { cluster, node, exchange in

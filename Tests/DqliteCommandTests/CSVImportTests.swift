@@ -41,7 +41,11 @@ struct CSVImportTests {
             let western = try node.file("w.csv", "a;a;;b\nZoë;€;“x”;1,5\n", encoding: .windowsCP1252)
             #expect(try await node.sql(".import \(western) w").errors.contains("w.csv, line 2\n"))
             let decoded = try await node.sql(".import --encoding windows-1252 \(western) w\nSELECT * FROM w")
-            #expect(decoded == Node.Ended(output: "a_1\ta_2\tcolumn3\tb\nZoë\t€\t“x”\t1,5\n"))
+            #expect(
+                decoded
+                    == Node.Ended(
+                        output: "a_1\ta_2\tcolumn3\tb\nZoë\t€\t“x”\t1,5\n",
+                        errors: "1 row imported (header in line 1, separator ';')\n"))
 
             let advice = try await node.run([Node.program, "import", "--members", node.address, "shop", western])
             #expect(advice.status == 1 && advice.errors.contains("shop '.import \(western) TABLE'"))
@@ -63,7 +67,9 @@ struct CSVImportTests {
             #expect(try await load(" Name ,ID\na,1\n").output == "1'a'\n")
             #expect(try await load("id\n1\n").output == "1'x'\n")
             #expect(try await load("1,name\n", "--no-header").output == "1'name'\n")
-            #expect(try await load(",\"\"\n,a\n1,\"\"\n", "--null ''").output == "NULL'a' 1''\n")
+            #expect(try await load(",\"\"\n,a\n1,\"\"\n", "--null ''").output == "NULL'' NULL'a' 1''\n")
+            #expect(try await load("Title\nname,id\na,1\n", "--skip 1").output == "1'a'\n")
+            #expect(try await load("1,a\n").errors.hasPrefix("1 row imported (no header, separator ',')\n"))
             #expect(try await load("id,nmae\n1,a\n").errors.contains("no column \"nmae\""))
             #expect(try await load("Nr,Titel\n1,a\n").errors.contains("looks like a header"))
             let comma = try await load("id;name\n1,5;a\n")
@@ -78,7 +84,7 @@ struct CSVImportTests {
             let orphan = try await node.sql(".import \(try node.file("t.csv", rows + "0,9999\n")) t")
             #expect(orphan.status == 1 && orphan.errors.contains("FOREIGN KEY"), "\(orphan)")
             let whole = try await node.sql(".import \(try node.file("t.csv", rows)) t\nSELECT count(*) n FROM t")
-            #expect(whole == Node.Ended(output: "n\n2500\n"))
+            #expect(whole.output == "n\n2500\n" && whole.status == 0)
         }
     }
 
@@ -104,7 +110,21 @@ struct CSVImportTests {
 
             let whole = try node.file("t.csv", many, encoding: .utf16)
             let sums = try await node.sql("--no-header", ".import \(whole) t\nSELECT sum(a), sum(length(b)) FROM t")
-            #expect(sums == Node.Ended(output: "\(2500 * 2501 / 2)\t\(2500 * 62)\n"))
+            #expect(sums.output == "\(2500 * 2501 / 2)\t\(2500 * 62)\n" && sums.status == 0)
+        }
+    }
+
+    @Test func rowAfterSkippedOnesIsNoGuess() async throws {
+        try await Node.with { node in
+            let path = try node.file("t.csv", "Word\nword\nzebra\n")
+            func load(_ option: String) async throws -> Node.Ended {
+                try await node.sql(
+                    "--no-header",
+                    "BEGIN; CREATE TABLE t (word);\n.import --skip 1 \(option) \(path) t\nSELECT * FROM t; ROLLBACK;")
+            }
+            #expect(try await load("").errors.contains("add --header or --no-header"))
+            #expect(try await load("--header").output == "zebra\n")
+            #expect(try await load("--no-header").output == "word\nzebra\n")
         }
     }
 }

@@ -1,3 +1,4 @@
+import DqliteSQL
 import Testing
 
 @testable import DqliteEngine

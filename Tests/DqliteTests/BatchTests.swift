@@ -163,4 +163,26 @@ struct BatchTests {
             #expect(error?.code == .severalRows && error?.outcome == .committed)
         }
     }
+
+    @Test func keyOfAnotherBatchIsRejected() async throws {
+        try await self.with(.sameProcess) { database throws in
+            var (one, other) = (DqliteBatch(), DqliteBatch())
+            let (own, foreign) = (one.add("SELECT \(Double.nan)"), other.add("SELECT \(2.0)"))
+            let results = try await database.execute(one)
+            #expect(try results[own].rows.count == 1)
+            #expect(throws: DqliteError.self) { try results[foreign] }
+        }
+    }
+
+    @Test(arguments: Route.allCases) func foreignKeysCanBeDeferred(_ route: Route) async throws {
+        try await self.with(route) { database throws in
+            try await database.execute("CREATE TABLE card (account REFERENCES account)")
+            var batch = DqliteBatch()
+            batch.add("PRAGMA defer_foreign_keys = ON")
+            batch.add("INSERT INTO card VALUES (4)")
+            batch.add("INSERT INTO account VALUES (4, 0)")
+            try await database.execute(batch)
+            #expect(try await database.value("SELECT * FROM pragma_defer_foreign_keys", as: Int.self) == 0)
+        }
+    }
 }

@@ -1,5 +1,6 @@
 import DqliteTesting
 import Foundation
+import Logging
 import TestSupport
 import Testing
 
@@ -146,6 +147,8 @@ struct ParameterComparisonTests {
                 ("SELECT count(*) > \("5") FROM m", "a String is text"),
                 ("SELECT d + 1 BETWEEN \("-1.5") AND 7 FROM m", "a String is text"),
                 ("SELECT unixepoch() < (SELECT \(Date()))", "UnixSeconds"),
+                ("SELECT CAST(t ->> '$' AS INTEGER) < \(Date()) FROM m", "UnixSeconds"),
+                ("SELECT coalesce(unixepoch(t), 0) < \(Date()) FROM m", "UnixSeconds"),
                 ("SELECT (\(Date()), 1) IN (SELECT unixepoch(), 1)", "UnixSeconds"),
                 ("SELECT JulianDay () IN \(list: [DqliteDay("2027-01-01")!])", "UnixSeconds"),
             ]
@@ -232,6 +235,60 @@ struct ParameterComparisonTests {
         try await self.withAmounts { database in
             let error = await #expect(throws: DqliteError.self) { try await database.execute("SELECT \(Price())") }
             #expect("\(error as Any)".contains("encode(into:)"))
+        }
+    }
+
+    @Test func optionSendsTheSQLUnchanged() async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { cluster, database in
+            // For SQLite, every number is less than every text.
+            let query: DqliteQuery = "SELECT 3 + 4 < \(Decimal(5))"
+            #expect(try await database.value(query, as: Bool.self) == false)
+            #expect(try await database.value(query, as: Bool.self, options: .sendingSQLUnchanged))
+            var configuration = DqliteClientConfiguration(seeds: cluster.addresses, database: "test")
+            configuration.connection.sendsSQLUnchanged = true
+            try await DqliteClient.withClient(configuration: configuration, logger: Logger(label: "test")) {
+                client throws in
+                #expect(try await client.value(query, as: Bool.self))
+                #expect(try await client.withTransaction { try await $0.value(query, as: Bool.self) })
+                var (batch, adapting) = (DqliteBatch(), DqliteCallOptions())
+                let key = batch.add(query)
+                #expect(try await client.execute(batch)[key].rows.map { try $0.decode(Bool.self) } == [true])
+                adapting.sendsSQLUnchanged = false
+                #expect(try await client.value(query, as: Bool.self, options: adapting) == false)
+            }
+        }
+    }
+
+    @Test func textThatSQLComputedEqualsItsDecimal() async throws {
+        try await self.withAmounts { database in
+            try await database.execute("UPDATE m SET t = t - \(Decimal(2005) / 10) WHERE i = 3")
+            try await database.execute("UPDATE m SET t = '19.90' WHERE i = 1")
+            for (value, row) in [(Decimal(0), 3), (Decimal(199) / 10, 1)] {
+                #expect(try await database.value("SELECT i FROM m WHERE t = \(value)", as: Int.self) == row)
+                #expect(try await database.value("SELECT count(*) FROM m WHERE t <> \(value)", as: Int.self) == 4)
+            }
+            let limit = Decimal(50)
+            var union = DqliteQuery(unsafeSQL: "SELECT d * 1 > :d FROM m UNION SELECT 1 ORDER BY d * 1 > :d")
+            union.bindings.append(limit)
+            #expect(try await self.rows(union, in: database) == [[.null], [0], [1]])
+        }
+    }
+
+    @Test func rowsWithOneColumnKeepTheirValues() async throws {
+        struct Tag { var name: String }
+        try await self.withAmounts { database in
+            let tags = [Tag(name: "a"), Tag(name: "b")]
+            try await database.withTransaction { transaction in
+                try await transaction.insert(into: "m", columns: ["u"], rows: tags.map { $0.name })
+                try await transaction.insert(into: "m", columns: ["u"], rows: tags.map(\.name))
+                try await transaction.execute("INSERT INTO m (u) \(rows: tags.map { $0.name })")
+                await #expect(throws: DqliteError.self) {
+                    try await transaction.insert(into: "m", columns: ["u", "t"], rows: tags.map(\.name))
+                }
+            }
+            #expect(
+                try await database.value("SELECT group_concat(u, '') FROM m WHERE i ISNULL", as: String.self)
+                    == "ababab")
         }
     }
 }

@@ -1,3 +1,4 @@
+import DqliteNode
 import DqliteTesting
 import Foundation
 import TestSupport
@@ -85,9 +86,6 @@ struct SwiftGuideTests {
             let found = try await database.values("SELECT title FROM book WHERE id IN \(list: ids)", as: String.self)
             #expect(try await found.collect() == ["Emma", "Ubik"])
 
-            let sql = "WITH a AS (SELECT replace(title, 'a', 'b') FROM book) SELECT * FROM a"
-            let titles = try await database.values(DqliteQuery(unsafeSQL: sql, isReadOnly: true), as: String.self)
-            #expect(try await titles.collect().contains("Emmb"))
             let options = DqliteCallOptions(readConsistency: .stale(maximumLag: .seconds(1)))
             let recent = try await database.value("SELECT count(*) FROM book", as: Int.self, options: options)
             #expect(recent == 5)
@@ -226,6 +224,19 @@ struct SwiftGuideTests {
         }
     }
 
+    @Test func collationOrdersDecimals() async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { configuration in
+            configuration.collations = [DqliteCollation("decimal", version: 1) { Decimal(string: $0) ?? 0 }]
+        } _: { _, database in
+            try await database.execute("CREATE TABLE t (a TEXT COLLATE decimal UNIQUE); INSERT INTO t VALUES (10), (9), (8)")
+            let query: DqliteQuery = "SELECT a FROM t WHERE a > \(Decimal(8)) ORDER BY a"
+            #expect(try await database.values(query, as: Decimal.self, options: .sendingSQLUnchanged).collect() == [9, 10])
+            let plan = try await database.query("EXPLAIN QUERY PLAN \(query)", options: .sendingSQLUnchanged)
+            let steps = try await plan.decode((Int, Int, Int, String).self).collect()
+            #expect(steps.map { $0.3.prefix(6) } == ["SEARCH"])
+        }
+    }
+
     @Test func moneyIsAddedExactly() async throws {
         try await self.withDatabase { database in
             let amount = try #require(Decimal(string: "1.123456789012345678"))
@@ -236,9 +247,6 @@ struct SwiftGuideTests {
             let sum: DqliteQuery = "SELECT coalesce(sum(cents), 0) FROM sale"
             let revenue = try await database.value(sum, as: DqliteStored<DqliteForm.Cents>.self)
             #expect(revenue.value == Decimal(string: "1499.25"))
-            let amounts = try await database.values("SELECT amount FROM sale WHERE amount NOTNULL", as: Decimal.self)
-            let total = try await amounts.reduce(0, +)
-            #expect(total == Decimal(string: "28.08641972530864195"))
         }
     }
 

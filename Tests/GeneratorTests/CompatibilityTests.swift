@@ -163,4 +163,49 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
             })
         #expect(findings.contains { $0.message == "`weight` of Request changed from field 39 to field 41" })
     }
+
+    @Test(arguments: [
+        (
+            "client.proto", "right: OBSERVE", "right: CONNECT",
+            "native_message.right of ClusterRequest changed from OBSERVE to CONNECT"
+        ),
+        ("client.proto", "writes: true, ", "", "native_message.writes of ExecSQLRequest changed from true to none"),
+        (
+            "client.proto", " interruptible: true,", "",
+            "native_message.interruptible of ExecSQLRequest changed from true to none"
+        ),
+        ("envelope.proto", "last: 19", "last: 17", "critical.last of Request changed from 19 to 17"),
+        (
+            "client.proto", "WriteOutcome outcome = 3;", #"WriteOutcome outcome = 3 [lazy = false];"#,
+            "lazy of `outcome` of FailureResponse changed from none to false"
+        ),
+    ])
+    func changedOptionIsAnError(file: String, old: String, new: String, finding: String) throws {
+        let (_, findings) = try Self.findings(
+            after: SchemaEdit(title: "", file: file, edits: [(old, new)], finding: ""))
+        #expect(findings.filter { $0.severity == .breaksWire }.map(\.message) == ["the option " + finding])
+    }
+
+    @Test func renamedFileBreaksSource() throws {
+        let copy = try SchemaCopy(of: .fixture)
+        let lock = try LockReader.schema(from: Lock.text(of: try copy.schema()), name: "schema/schema.lock")
+        let folder = copy.schemaFolder.appending(path: "dqlite")
+        try FileManager.default.moveItem(
+            at: folder.appending(path: "envelope.proto"), to: folder.appending(path: "frame.proto"))
+        let findings = Compatibility.findings(lock: lock, schema: try copy.schema())
+        #expect(findings.allSatisfy { $0.severity == .breaksSource })
+        #expect(
+            findings.contains { $0.message.hasPrefix("Request moved from dqlite/envelope.proto to dqlite/frame.proto") }
+        )
+    }
+
+    @Test func criticalMessageFieldMustBeOptional() throws {
+        let copy = try SchemaCopy(of: .fixture)
+        let field = "  bool in_transaction = 14;"
+        try copy.replace(field, with: field + "\n  // New.\n  CancelRequest tenant = 17;", in: "envelope.proto")
+        let errors = #expect(throws: SchemaErrors.self) { try copy.schema() }
+        #expect(errors?.description.contains("`optional`") == true)
+        try copy.replace("  CancelRequest tenant", with: "  optional CancelRequest tenant", in: "envelope.proto")
+        #expect(try copy.schema().message("Request")?.fields.contains { $0.name == "tenant" } == true)
+    }
 }

@@ -111,7 +111,16 @@ import Testing
         #expect(!set.files.isEmpty)
         for file in set.files {
             #expect(
-                file.locations.isEmpty && file.name.hasPrefix("dqlite/") && file.extensionCount == 0, "\(file.name)")
+                file.locations.isEmpty && file.name.hasPrefix("dqlite/") && file.extensions.isEmpty, "\(file.name)")
         }
+    }
+
+    @Test func lineEndsChangeNothingAndDeprecationsStay() throws {
+        let copy = try SchemaCopy()
+        let expected = PlainSchema(schema: try copy.schema()).files
+        try copy.text(of: "envelope.proto").replacing("\n", with: "\r\n")
+            .write(to: copy.schemaFolder.appending(path: "dqlite/envelope.proto"), atomically: true, encoding: .utf8)
+        #expect(PlainSchema(schema: try copy.schema()).files == expected)
+        #expect(expected.contains { $0.text.contains("resolve_after = 19 [deprecated = true];") })
     }
 }

@@ -39,6 +39,7 @@ struct CompareQueries: ParsableCommand {
         print("\(comparison.statements) statements (\(comparison.rejected) more were rejected)")
         print("\(comparison.functions) texts of functions were compared with their statements")
         print("\(comparison.sortings) statements were compared with another order")
+        print("\(comparison.withoutIndexes) statements were compared with and without indexes")
         print("\(comparison.contradictions.count) contradictions")
         print("\(optional)% of \(comparison.neverNull) columns without NULL are optional (limit: 10%)")
         print("\(untyped)% of \(comparison.ofOneType) columns of one type have no Swift type (limit: 5%)")

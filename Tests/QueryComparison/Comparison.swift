@@ -13,6 +13,8 @@ struct Comparison {
     private(set) var functions = 0
     /// The number of statements whose types were compared with those of another order.
     private(set) var sortings = 0
+    /// The number of statements that were also generated without the indexes.
+    private(set) var withoutIndexes = 0
     /// Valid statements for which the generator asks the author to name the columns.
     private(set) var unproven: [String] = []
     /// The number of columns without NULL. This and the next three counters include only results with at least 40 rows.
@@ -47,7 +49,9 @@ struct Comparison {
             return database
         }
         var (writer, joins) = (RandomStatement(definition, random), RandomJoin(definition, empty, random))
-        var functions = FunctionComparison(empty, schema, databases: Array(databases.prefix(4)), random: random)
+        var indexes = try IndexComparison(definition, indexed: empty, schema)
+        indexes.compareSearches(of: definition, using: &random)
+        var functions = try FunctionComparison(empty, schema, databases: Array(databases.prefix(4)), random: random)
         for table in definition.tables { functions.compareTypes(of: table) }
         for index in 0..<40 {
             let hasStar = !index.isMultiple(of: 2)
@@ -70,12 +74,13 @@ struct Comparison {
             // The joins with `*` repeat their columns, and many of these come from JSON, which can have any type.
             if rows >= 40, !hasStar { self.measurePrecision(of: newest, seen, sql, "seed \(seed)") }
             functions.compareSorting(of: sql, newest)
-            functions.compareEffects(of: sql)
+            functions.compareEffects(of: sql, &indexes)
         }
         self.functions += functions.count
         self.sortings += functions.sortings
+        self.withoutIndexes += indexes.count
         self.unproven += functions.unproven.map { "seed \(seed): needs names: \($0)" }
-        self.contradictions += functions.contradictions.map { "seed \(seed): \($0)" }
+        self.contradictions += (functions.contradictions + indexes.contradictions).map { "seed \(seed): \($0)" }
     }
 
     /// - Parameter functions: The function of the statement for each case of `Defaults`.

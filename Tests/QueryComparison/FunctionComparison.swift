@@ -13,8 +13,8 @@ struct FunctionComparison {
     private(set) var unproven: [String] = []
     private(set) var contradictions: [String] = []
 
-    init(_ empty: Database, _ schema: Schema, databases: [Database], random: SeededRandom) {
-        self.analyzers = Defaults.allCases.map { QueryAnalyzer(database: empty, schema: schema, $0) }
+    init(_ empty: Database, _ schema: Schema, databases: [Database], random: SeededRandom) throws {
+        self.analyzers = try Defaults.allCases.map { try QueryAnalyzer(database: empty, schema: schema, $0) }
         self.databases = databases
         self.random = random
     }
@@ -95,7 +95,7 @@ struct FunctionComparison {
 
     /// Replaces some literals with parameters in a random style. Then runs this statement and the SQL of its function
     /// with the same arguments, and compares the results and all tables.
-    mutating func compareEffects(of statement: String) {
+    mutating func compareEffects(of statement: String, _ indexes: inout IndexComparison) {
         let tokens = SQLText(statement)
         let share = [0, 40, 40][self.random.below(3)]
         let chosen = tokens.tokens.filter { ($0.kind == .number || $0.kind == .string) && self.random.chance(share) }
@@ -109,15 +109,16 @@ struct FunctionComparison {
         }
         sql += tokens.file.text(end..<tokens.file.bytes.count)
         guard let original = try? self.databases[0].prepare(sql) else { return }
+        indexes.compare(sql)
         let function: QueryFunction
         do { function = try self.function(sql, returnsRows: original.columnCount > 0) } catch {
             // SQLite can compare a parameter with columns of several types. The author must then choose one.
             if !error.message.contains("choose one with") { self.report(error, sql) }
             return
         }
-        guard case .text(let text, let indexes) = function.pieces[0] else { return }
+        guard case .text(let text, let positions) = function.pieces[0] else { return }
         // A caller passes a named parameter by its label, and the others in the order of their numbers.
-        let sent = indexes.map { function.parameters[$0] }.map { parameter in
+        let sent = positions.map { function.parameters[$0] }.map { parameter in
             arguments[style.hasSuffix("p") ? Int(parameter.name.dropFirst())! - 1 : parameter.position]
         }
         let bound = arguments.indices.map { index in

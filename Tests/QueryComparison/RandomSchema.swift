@@ -47,6 +47,8 @@ struct RandomSchema {
     private(set) var tables: [Table] = []
     private(set) var views: [String] = []
     private(set) var definitions: [String] = []
+    /// The first key of each index, which is a column or an expression.
+    private(set) var keys: [(table: String, key: String)] = []
 
     init(using random: inout SeededRandom) {
         for number in 0..<Int.random(in: 2...4, using: &random) { self.addTable("t\(number)", using: &random) }
@@ -100,9 +102,13 @@ struct RandomSchema {
         self.definitions.append("CREATE TABLE \(name) (\(definitions.joined(separator: ", ")))\(options)")
         for number in 0..<Int.random(in: 0...2, using: &random) {
             let keys = columns.shuffled(using: &random).prefix(Int.random(in: 1...2, using: &random)).map {
-                $0.name + (random.once(in: 4) ? " DESC" : "")
+                let forms = ["lower(X)", "length(X)", "abs(X)", "X + 1", "coalesce(X, 0)", "strftime('%Y', X)"]
+                return random.once(in: 3) ? forms.randomElement(using: &random)!.replacing("X", with: $0.name) : $0.name
             }
-            self.definitions.append("CREATE INDEX \(name)_i\(number) ON \(name) (\(keys.joined(separator: ", ")))")
+            self.keys.append((name, keys[0]))
+            let list = keys.map { $0 + (random.once(in: 4) ? " DESC" : "") }.joined(separator: ", ")
+            let condition = random.once(in: 5) ? " WHERE \(keys[0]) IS NOT NULL" : ""
+            self.definitions.append("CREATE INDEX \(name)_i\(number) ON \(name) (\(list))\(condition)")
         }
         self.tables.append(Table(name: name, columns: columns, isStrict: isStrict))
     }

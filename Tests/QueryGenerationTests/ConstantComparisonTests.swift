@@ -36,9 +36,7 @@ import Testing
         "SELECT id FROM e WHERE created > strftime('%s', 'now')",
         "SELECT id FROM e WHERE indexed_at < strftime('%J', 'now', '-1 day')",
         "SELECT id FROM e WHERE strftime('%s', created) < datetime('now')",
-        // The generator cannot tell that the client adapts these.
-        "-- param: x Decimal\nSELECT id FROM e WHERE (:x, id) IN (SELECT spent + 1, id FROM e)",
-        "-- param: x Decimal\nSELECT id FROM e WHERE spent + 1 < CASE WHEN id > 1 THEN :x END",
+        // No rule adapts this.
         "-- param: x Decimal\nWITH l (v) AS (SELECT :x) SELECT id FROM e, l WHERE spent + 1 < v",
     ])
     func constantComparisonIsRejected(_ sql: String) {
@@ -63,7 +61,9 @@ import Testing
         "SELECT text FROM page WHERE book = 5",
         "SELECT id FROM e WHERE expires > strftime('%s', 'now') AND created > strftime('%Y-%m', 'now')",
         "SELECT id FROM e WHERE created > '2026-01-01' AND name < '2026-01' AND spent = CAST('2026-01' AS INTEGER)",
-        // The client adapts these.
+        // The function adapts these.
+        "-- param: x Decimal\nSELECT id FROM e WHERE (:x, id) IN (SELECT spent + 1, id FROM e)",
+        "-- param: x Decimal\nSELECT id FROM e WHERE spent + 1 < CASE WHEN id > 1 THEN :x END",
         "-- param: x Decimal\nSELECT id FROM e WHERE :x IS NULL OR spent + 10 <= :x",
         "-- param: x Decimal\nSELECT name FROM total WHERE amount = :x",
         "-- param: x Decimal\nSELECT id FROM e WHERE (spent + 1, id) > (coalesce(:x, '0'), :id)",

@@ -75,13 +75,13 @@ import Testing
         let sql = "SELECT id FROM box WHERE x0 <= :x"
         let both = "\(sql);\n-- name: other :many\n-- scan: ok\n\(sql)"
         let (code, messages) = SampleSchema.generate(both, settings: "")
-        #expect(messages.count == 1 && messages.allSatisfy { $0.contains("warning: add \"defaults: 2\"") })
+        #expect(messages.count == 1 && messages.allSatisfy { $0.contains("warning: add \"defaults: 3\"") })
         let first = SampleSchema.generate(both, settings: "defaults: 1")
         #expect(first.messages == [] && first.code == code && code.contains("x: String"))
         let second = SampleSchema.generate(both, settings: "defaults: 2")
         #expect(second.messages == [] && second.code.contains("x: Double"))
         #expect(SampleSchema.generate("SELECT title FROM book", settings: "").messages == [])
-        #expect(SampleSchema.generate(sql, settings: "defaults: 3").messages.joined().contains("expected 1 or 2"))
+        #expect(SampleSchema.generate(sql, settings: "defaults: 4").messages.joined().contains("one of 1, 2, 3"))
     }
 
     @Test func lineRemovesDeprecatedFormsAndAddsConformances() {
@@ -90,5 +90,52 @@ import Testing
         let better = SampleSchema.generate(sql, settings: setting + "defaults: 2").code
         #expect(released.contains("deprecated") && !released.contains("Hashable"))
         #expect(!better.contains("deprecated") && better.contains("Hashable"))
+    }
+
+    private static let plain =
+        "CREATE TABLE u (id INTEGER PRIMARY KEY, email TEXT NOT NULL, isbn TEXT, at DATETIME NOT NULL);"
+    private static let indexed =
+        plain + "CREATE INDEX a ON u (lower(email)); CREATE UNIQUE INDEX b ON u (strftime('%Y', at));"
+
+    @Test func indexChangesNeitherATypeNorACheck() {
+        for schema in [Self.plain, Self.indexed] {
+            func generate(_ condition: String, _ defaults: Int) -> (code: String, messages: [String]) {
+                SampleSchema.generate(
+                    "SELECT id FROM u WHERE " + condition, settings: "defaults: \(defaults)", schema: schema)
+            }
+            for defaults in 1...3 {
+                let code = generate("lower(email) = :email", defaults).code
+                #expect(code.contains("email: String"))
+                // Release 0.4.0 took a DqliteValue if the index existed.
+                #expect(code.contains("email: DqliteValue") == (defaults < 3 && schema == Self.indexed))
+                let isError = defaults == 3 || defaults == 2 && schema == Self.plain
+                let messages = generate("strftime('%Y', at) = 2026", defaults).messages
+                #expect(messages.map { $0.contains(isError ? "error:" : "warning:") } == [true])
+            }
+        }
+    }
+
+    @Test func sharedRowIsOptionalWhereAnyStatementIs() {
+        let lookups = ["isbn = :isbn", "id = :id"].map { "-- row: Book\nSELECT id, isbn FROM u WHERE \($0)" }
+        for (first, second) in [(lookups[0], lookups[1]), (lookups[1], lookups[0])] {
+            let both = "\(first);\n-- name: other :many\n-- scan: ok\n\(second)"
+            let (code, messages) = SampleSchema.generate(both, schema: Self.plain)
+            #expect(messages == [] && code.contains("var isbn: String?") && !code.contains("var isbn: String\n"))
+        }
+    }
+
+    @Test func planIsThatOfTheSentSQL() {
+        let schema = "CREATE TABLE j (id INTEGER PRIMARY KEY, data TEXT); CREATE INDEX due ON j (data ->> 'due')"
+        func messages(_ annotation: String) -> [String] {
+            let text =
+                "-- name: due :many\n-- param: at Date\n\(annotation)SELECT id FROM j WHERE data ->> 'due' <= :at;"
+            return QueryGeneration(
+                migrations: [SourceFile(path: "1_a.sql", text: schema)],
+                queries: [SourceFile(path: "q.sql", text: text)],
+                configuration: SourceFile(path: "queries.conf", text: "defaults: 3")
+            ).diagnostics.map(\.description)
+        }
+        #expect(messages("").map { $0.contains("-- comparisons: unchanged") } == [true])
+        #expect(messages("-- comparisons: unchanged\n") == [])
     }
 }

@@ -26,6 +26,23 @@ struct GeneratedTypeTests {
         }
     }
 
+    @Test func functionBindsTheFormThatItCompares() async throws {
+        struct Meta: Codable { var id: UUID, at: Date }
+        try await self.withDatabase { database in
+            try await database.execute("INSERT INTO account VALUES (\(Self.id))")
+            let json = try await database.value(
+                "SELECT \(DqliteJSON(Meta(id: Self.id, at: Self.day)))", as: String.self)
+            func compare(_ amount: Decimal) async throws -> [Bool?] {
+                let row = try await database.compareForms(
+                    amount: amount, limit: 7, amounts: [1, 7], json: json, id: Self.id, at: Self.day - 1, ids: [Self.id]
+                )
+                return [row.less, row.equal, row.listed, row.same, row.later, row.found == 1]
+            }
+            #expect(try await compare(5) == [false, true, true, true, true, true])
+            await #expect(throws: DqliteError.self) { try await compare(Decimal(1) / 3) }
+        }
+    }
+
     /// Each column has another time, so that mixed-up columns would show.
     private static func time(_ hours: Double) -> Date { self.day + hours * 3600 }
 

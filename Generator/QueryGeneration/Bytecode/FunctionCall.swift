@@ -120,7 +120,8 @@ struct FunctionCall {
         default: result = .any
         }
         let isInput = self.name == "min" || self.name == "max"
-        return Value(classes: result, origin: isInput ? accumulator.origin : .unknown)
+        return Value(
+            classes: result, isJSON: isInput && accumulator.isJSON, origin: isInput ? accumulator.origin : .unknown)
     }
 }
 
@@ -147,7 +148,9 @@ extension Interpreter {
             accumulator.isStepped = true
             if instruction.p5 > 0 {
                 let argument = self.read(p2, state)
-                accumulator.inputs = accumulator.inputs | argument.classes
+                (accumulator.inputs, accumulator.isJSON) = (
+                    accumulator.inputs | argument.classes, accumulator.isJSON || argument.isJSON
+                )
                 accumulator.origin = accumulator.origin.joined(with: argument.origin, in: self.schema)
             }
             self.write(p3, accumulator, &state)
@@ -166,7 +169,7 @@ extension Interpreter {
         if let declared = self.declaration(of: call) { return self.run(declared, first: first, position, state) }
         if call.name == "nullif" {
             let value = self.read(first, state)
-            return Value(classes: value.classes | .null, origin: value.origin)
+            return Value(classes: value.classes | .null, isJSON: value.isJSON, origin: value.origin)
         }
         guard let rule = FunctionCall.rules[call.name] else { return Value(classes: .any, origin: .unknown) }
         // If the number of arguments is unknown, analyze only the first one.
@@ -183,7 +186,7 @@ extension Interpreter {
         if rule.classes == nil {
             guard isComplete, count > 0 else { return Value(classes: .any, origin: .unknown) }
             result = arguments.dropFirst().reduce(arguments[0]) { $0.joined(with: $1, in: self.schema) }
-            result = Value(classes: result.classes.notNull, origin: result.origin)
+            result = Value(classes: result.classes.notNull, isJSON: result.isJSON, origin: result.origin)
         }
         // More is known about the results of these functions.
         switch call.name {
@@ -191,6 +194,7 @@ extension Interpreter {
             if let argument = arguments.first { result.classes = Self.arithmetic(argument.classes, argument.classes) }
         case "date", "time", "datetime", "current_date", "current_time", "current_timestamp":
             result.isNeverNumber = true
+        case "->>", "json_extract": result.isJSON = true
         case "strftime": if let format = arguments.first { self.recordFormat(format, at: position) }
         case "substr", "substring":
             if let argument = arguments.first, !argument.classes.intersects(.blob) { result.classes = .text }

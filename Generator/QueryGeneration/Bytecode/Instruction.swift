@@ -6,6 +6,8 @@ struct Instruction {
     var p3: Int
     var p4: String
     var p5: Int
+    /// Whether this is a Rewind that sorts the rows first.
+    var sorts = false
 
     /// Returns the program of a statement without the programs of triggers, or `nil` if it contains an unsupported
     /// instruction.
@@ -24,7 +26,8 @@ struct Instruction {
             program.append(
                 Instruction(
                     opcode: opcode, p1: row.integer(2), p2: row.integer(3), p3: row.integer(4),
-                    p4: opcode.usesP4 ? row.text(5) : "", p5: row.integer(6)))
+                    p4: opcode.usesP4 ? row.text(5) : "", p5: row.integer(6),
+                    sorts: opcode == .rewind && row.text(1).hasSuffix("Sort")))
         }
         return isComplete ? program : nil
     }

@@ -9,6 +9,10 @@ extension Interpreter {
         var writer: Instruction?
         /// Whether the value is a point in time that `strftime` has written as a number, such as `'1798000000'`.
         var isFormattedNumber = false
+        /// Whether the comparison uses a collation that is not one of SQLite's.
+        var hasOwnCollation = false
+        /// Whether the comparison converts text to a number if it can, or `nil` if earlier instructions decide that.
+        var convertsText: Bool?
     }
 
     /// Records the operands of an instruction that compares two registers.
@@ -22,11 +26,18 @@ extension Interpreter {
             value.classes = Self.converted(value.classes, to: Unicode.Scalar(UInt8(min(instruction.p5 & 0x47, 0x43))))
             return value
         }
-        self.record(values, at: position << 8)
+        self.record(values, at: position << 8, by: instruction)
     }
 
     /// Records two values that an instruction compares, such as a key and a field of an index.
-    func record(_ values: [Value], at place: Int) {
+    ///
+    /// - Parameter instruction: The instruction, or `nil` if the first value is a field of an index.
+    func record(_ values: [Value], at place: Int, by instruction: Instruction? = nil) {
+        // P4 has the collation and the encoding, as in `BINARY-8`.
+        let collation =
+            instruction.map { String($0.p4.prefix { $0 != "-" }) } ?? values[0].origin.column.map {
+                self.schema.columns[$0].collation
+            } ?? ""
         guard values.allSatisfy({ !$0.classes.notNull.isEmpty }) else { return }
         let known = self.comparisons[place]?.map(\.value) ?? values
         self.comparisons[place] = zip(known, values).map { known, new in
@@ -34,7 +45,24 @@ extension Interpreter {
             return Operand(
                 value: value, parameters: self.parameters(in: value),
                 writer: value.writer < 0 ? nil : self.program[Int(value.writer)],
-                isFormattedNumber: self.formatsNumber[Int(value.writer)] == true)
+                isFormattedNumber: self.formatsNumber[Int(value.writer)] == true,
+                hasOwnCollation: !["", "BINARY", "NOCASE", "RTRIM"].contains(collation.uppercased()),
+                convertsText: instruction.map { $0.p5 & 0x47 >= 0x43 })
+        }
+    }
+
+    /// The operands of each comparison, in the order of the program.
+    var comparedOperands: [[Operand]] { self.comparisons.sorted { $0.key < $1.key }.map(\.value) }
+
+    /// The values by which the statement sorts rows.
+    var sortKeys: [Relation.Field] {
+        self.program.filter(\.sorts).flatMap { sort -> [Relation.Field] in
+            // P4 begins with the number of keys, as in `k(2,B,-B)`.
+            guard let open = self.program.first(where: { $0.opcode == .openEphemeral && $0.p1 == sort.p1 }),
+                let count = Int(open.p4.dropFirst(2).prefix(while: \.isNumber)),
+                case .relation(let relation) = self.contents[sort.p1], relation > 0
+            else { return [] }
+            return Array(self.relations[relation].fields.prefix(count))
         }
     }
 

@@ -7,7 +7,7 @@ extension Interpreter {
         case .openEphemeral:
             self.move(p1, &state)
             // Register P3 becomes an empty record, which later instructions can insert.
-            if p3 > 0, instruction.p4.isEmpty { self.write(p3, Value(classes: .blob, origin: .unknown), &state) }
+            if p3 > 0 { self.write(p3, Value(classes: .blob, origin: .unknown), &state) }
         case .nullRow:
             self.move(p1, &state)
             state.cursors[p1].canBeOnRow = false
@@ -145,7 +145,9 @@ extension Interpreter {
     private func field(_ value: Value) -> Relation.Field {
         Relation.Field(
             classes: value.classes, origin: value.origin, parameters: self.parameters(in: value),
-            record: self.defaults == .first ? -1 : value.record)
+            record: self.defaults == .first ? -1 : value.record, isJSON: value.isJSON,
+            isComputed: value.writer >= 0
+                && [.add, .subtract, .multiply, .divide].contains(self.program[Int(value.writer)].opcode))
     }
 
     /// Returns the value of ``Value/parameter`` for a field. A field can contain several parameters, as in
@@ -197,7 +199,7 @@ extension Interpreter {
         let source = Self.source(cursor, index, isTemporary ? .unknown : field.origin)
         if let fact = state.facts.first(where: { $0.source == source }) { classes = classes & fact.classes }
         return Value(
-            classes: classes, origin: field.origin,
+            classes: classes, isJSON: field.isJSON, origin: field.origin,
             parameter: self.parameter(of: field), source: source, record: field.record)
     }
 
@@ -227,9 +229,12 @@ extension Interpreter {
             let origin = known.origin.joined(with: field.origin, in: self.schema)
             let new = field.parameters.filter { !known.parameters.contains($0) }
             let record = Value.record(known.record, or: field.record)
-            guard classes != known.classes || origin != known.origin || !new.isEmpty || record != known.record else {
-                continue
-            }
+            let isJSON = known.isJSON || field.isJSON
+            guard
+                classes != known.classes || origin != known.origin || !new.isEmpty || record != known.record
+                    || isJSON != known.isJSON
+            else { continue }
+            known.isJSON = isJSON
             known.record = record
             known.classes = classes
             known.origin = origin
@@ -263,6 +268,7 @@ extension Interpreter {
         }
         let columns = self.relations[target].fields
         for (index, field) in fields.enumerated() where index < columns.count {
+            if field.isComputed, let column = columns[index].origin.column { self.computedColumns.insert(column) }
             for parameter in field.parameters {
                 self.uses[parameter, default: [:]][position << 8 | index] = Use(
                     strength: .stored, classes: columns[index].classes, origin: columns[index].origin)
@@ -301,12 +307,14 @@ extension Interpreter {
         case .seekRowid, .notExists:
             let key = Value(classes: .integer, origin: self.relations[relation].rowID)
             self.use(state, instruction.p3, at: position, Use(key))
+            self.rowIDKeys.formUnion(self.parameters(in: self.read(instruction.p3, state)))
         case .rewind: break
         default:
             let (fields, rowID) = (self.relations[relation].fields, self.relations[relation].rowID)
             let count = Int(instruction.p4) ?? 0
             // Without P4, the key is a rowid or a record that MakeRecord has built.
             if count == 0 {
+                self.rowIDKeys.formUnion(self.parameters(in: self.read(instruction.p3, state)))
                 self.use(state, instruction.p3, at: position, Use(Value(classes: .integer, origin: rowID)))
             }
             for index in 0..<count where index < fields.count {
@@ -317,7 +325,8 @@ extension Interpreter {
                 let key = self.read(register, state)
                 if instruction.opcode != .noConflict, !self.relations[relation].isOpen {
                     let stored = Value(
-                        classes: field.classes, origin: field.origin, parameter: self.parameter(of: field))
+                        classes: field.classes, isJSON: field.isJSON, origin: field.origin,
+                        parameter: self.parameter(of: field))
                     self.record([stored, key], at: position << 8 | index & 0xff)
                 }
                 guard key.parameter == 0 else { continue }

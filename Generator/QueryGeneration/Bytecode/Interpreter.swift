@@ -76,6 +76,10 @@ final class Interpreter {
     var uses: [Int: [Int: Use]] = [:]
     /// The two operands of each comparison, by instruction and field.
     var comparisons: [Int: [Operand]] = [:]
+    /// The parameters for which an instruction seeks a rowid.
+    var rowIDKeys: Set<Int> = []
+    /// The columns in which the statement stores the result of arithmetic.
+    var computedColumns: Set<Int> = []
 
     init(_ program: [Instruction], _ schema: Schema, _ defaults: Defaults, parameters: [Relation.Field]) {
         self.defaults = defaults

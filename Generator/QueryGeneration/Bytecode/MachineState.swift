@@ -10,6 +10,8 @@ struct Value {
     var isNonZero = false
     /// Whether the value is text that no affinity converts to a number, such as a date.
     var isNeverNumber = false
+    /// Whether the value can come from JSON.
+    var isJSON = false
     var origin = Origin.none
     /// The position of the instruction that has computed the value, or -1 if there are several or it is not known.
     var writer: Int32 = -1
@@ -30,7 +32,7 @@ struct Value {
         self.classes.bits == other.classes.bits && self.inputs.bits == other.inputs.bits
             && self.source == other.source && self.origin == other.origin && self.isStepped == other.isStepped
             && self.isNonZero == other.isNonZero && self.parameter == other.parameter && self.record == other.record
-            && self.isNeverNumber == other.isNeverNumber && self.writer == other.writer
+            && self.isNeverNumber == other.isNeverNumber && self.writer == other.writer && self.isJSON == other.isJSON
     }
 
     func joined(with other: Value, in schema: Schema) -> Value {
@@ -42,6 +44,7 @@ struct Value {
         result.isStepped = self.isStepped || other.isStepped
         result.isNonZero = self.isNonZero && other.isNonZero
         result.isNeverNumber = self.isNeverNumber && other.isNeverNumber
+        result.isJSON = self.isJSON || other.isJSON
         result.origin = self.origin.joined(with: other.origin, in: schema)
         // Keep a parameter even if only one path has it, because the next instructions show how it is used.
         if self.parameter == 0 { result.parameter = other.parameter }

@@ -11,6 +11,10 @@ struct Relation {
         var isNeverNumber = false
         /// Whether an index sorts the field in descending order.
         var isDescending = false
+        /// See ``Value/isJSON``.
+        var isJSON = false
+        /// Whether the field is the result of arithmetic.
+        var isComputed = false
     }
 
     var fields: [Field] = []

@@ -160,11 +160,9 @@ struct StatementAnalysis {
         return interpreter.columns.indices.filter { interpreter.columns[$0].classes.canBeNull }
     }
 
-    /// Returns the operands of each comparison, or none if the bytecode cannot be analyzed.
-    func comparisons(parameters: [Relation.Field]) -> [[Interpreter.Operand]] {
-        guard let program = self.program else { return [] }
-        let interpreter = self.interpreter(program, parameters)
-        return interpreter.run() ? interpreter.comparisons.sorted { $0.key < $1.key }.map(\.value) : []
+    /// Returns an interpreter that has run the program, or `nil` if the bytecode cannot be analyzed.
+    func run(parameters: [Relation.Field]) -> Interpreter? {
+        self.program.map { self.interpreter($0, parameters) }.flatMap { $0.run() ? $0 : nil }
     }
 
     /// Returns the first call of a declared function with an argument of a wrong type, or `nil` if none is known.

@@ -1,25 +1,41 @@
+internal import DqliteSQL
+
 /// Writes the Swift function for a statement.
 struct FunctionCode {
     let function: QueryFunction
     let settings: Configuration
 
-    /// Writes the function. If the first release gave it other parameters, that form follows as a deprecated overload.
+    /// Writes the function. If earlier releases gave it other parameters, those forms follow as deprecated overloads.
     func write(_ file: inout SwiftFile) {
         file.documentation(self.function.documentation)
         self.writeFunction(&file)
-        guard let parameters = self.function.releasedParameters else { return }
-        var function = self.function
-        function.parameters = parameters
-        let old = FunctionCode(function: function, settings: self.settings)
-        // A parameter that has become optional accepts the same arguments.
-        guard !old.signature.elementsEqual(self.signature, by: { $0 == $1 || $0 + "?" == $1 }) else { return }
+        for old in self.overloads {
+            self.deprecate(old, &file)
+            old.writeFunction(&file)
+        }
+    }
+
+    /// The earlier forms that accept other arguments.
+    var overloads: [FunctionCode] {
+        var forms = [self]
+        for function in self.function.overloads {
+            let old = FunctionCode(function: function, settings: self.settings)
+            // A parameter that has become optional accepts the same arguments.
+            let isKnown = forms.contains { old.signature.elementsEqual($0.signature) { $0 == $1 || $0 + "?" == $1 } }
+            if !isKnown { forms.append(old) }
+        }
+        return Array(forms.dropFirst())
+    }
+
+    /// Writes the attributes of an overload.
+    func deprecate(_ old: FunctionCode, _ file: inout SwiftFile) {
+        let parameters = old.function.parameters
         let changes = zip(parameters, self.function.parameters).filter { $0.name != $1.name || $0.type != $1.type }
             .map { "\($0.name) is now \($1.name): \($1.type.spelled)" }
         file.line()
         file.line("@available(*, deprecated, message: \(SwiftFile.quoted(changes.joined(separator: "; "))))")
         // A literal such as "text" fits both forms.
         file.line("@_disfavoredOverload")
-        old.writeFunction(&file)
     }
 
     private var parameters: [QueryFunction.Parameter] { self.function.parameters.sorted { $0.position < $1.position } }
@@ -129,8 +145,7 @@ struct FunctionCode {
                     file.line("\(query).sql += \(SwiftFile.quoted(text))")
                 }
                 for index in parameters {
-                    let parameter = self.function.parameters[index]
-                    file.line("\(query).bindings.append(\(parameter.type.wrapping(SwiftName.escaped(parameter.name))))")
+                    file.line("\(query).bindings.append(\(self.argument(index) { SwiftName.escaped($0.name) }))")
                 }
             case .list(let index):
                 let parameter = self.function.parameters[index]
@@ -141,13 +156,30 @@ struct FunctionCode {
                 file.line("\(query).append(rows: \(self.free("rows")), \(arguments)) { bindings, row in")
                 file.indented { file in
                     for index in parameters {
-                        let parameter = self.function.parameters[index]
-                        let value = self.rowParameters.count == 1 ? "row" : "row." + SwiftName.escaped(parameter.name)
-                        file.line("bindings.append(\(parameter.type.wrapping(value)))")
+                        let value = self.argument(index) {
+                            self.rowParameters.count == 1 ? "row" : "row." + SwiftName.escaped($0.name)
+                        }
+                        file.line("bindings.append(\(value))")
                     }
                 }
                 file.line("}")
             }
+        }
+        if self.function.isFinal, !self.function.parameters.isEmpty { file.line("\(query).sendsSQLUnchanged = true") }
+    }
+
+    /// Returns the argument of `append` for a parameter, or for one of ``QueryFunction/otherForms``.
+    private func argument(_ index: Int, _ name: (QueryFunction.Parameter) -> String) -> String {
+        let parameters = self.function.parameters
+        guard index >= parameters.count else { return parameters[index].type.wrapping(name(parameters[index])) }
+        let (source, form) = self.function.otherForms[index - parameters.count]
+        let (parameter, short) = (parameters[source], "DqliteStored<DqliteForm.ShortDecimal>")
+        let value = name(parameter)
+        return switch form {
+        case .storedElements: "list: " + value + (parameter.type.isOptional ? " ?? []" : "")
+        case .exactNumber where parameter.kind == .list: "list: \(value).map(\(short).init(_:))"
+        case .exactNumber: parameter.type.isOptional ? "\(value).map(\(short).init(_:))" : "\(short)(\(value))"
+        case .json, .number, .stored: "DqliteJSON(\(value))"
         }
     }
 }

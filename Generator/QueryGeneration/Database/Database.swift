@@ -82,6 +82,20 @@ final class Database {
 
     func run(_ sql: String) throws(SQLError) { try self.rows(sql) { _ in } }
 
+    /// Returns the name of a column's collation, or an empty string for a view.
+    func collation(of column: String, in table: String) -> String {
+        var name: UnsafePointer<CChar>?
+        sqlite3_table_column_metadata(self.connection, "main", table, column, nil, &name, nil, nil, nil)
+        return name.map { String(cString: $0) } ?? ""
+    }
+
+    /// Replaces the content with that of another database.
+    func copy(_ source: Database) throws(SQLError) {
+        let backup = sqlite3_backup_init(self.connection, "main", source.connection, "main")
+        sqlite3_backup_step(backup, -1)
+        guard backup != nil, sqlite3_backup_finish(backup) == SQLITE_OK else { throw self.lastError }
+    }
+
     /// Declares a function, so that the bytecode of its calls contains the number of arguments. Statements must not
     /// call it.
     func declareFunction(_ name: String, argumentCount: Int) {

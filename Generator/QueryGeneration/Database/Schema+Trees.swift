@@ -63,7 +63,8 @@ extension Schema {
         let classes: [StorageClasses] = [
             .integer | .text | .null, .any, .text, .any, .integer, .integer | .null, .text, .text,
         ]
-        self.virtualTables[key] = Relation(fields: classes.map { Relation.Field(classes: $0) }, isOpen: true)
+        self.virtualTables[key] = Relation(
+            fields: classes.map { Relation.Field(classes: $0, isJSON: $0 == .any) }, isOpen: true)
     }
 
     /// Returns the name that EXPLAIN prints for a virtual table.

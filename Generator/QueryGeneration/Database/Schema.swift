@@ -16,6 +16,7 @@ struct Schema {
         var type: SwiftType
         /// The SQL of the default, or `nil` if there is none.
         var defaultValue: String?
+        var collation = ""
         /// Whether a setting for this column, or for an ID that it refers to, has chosen the type.
         var isConfigured = false
         /// Whether the type comes from an `id:` setting.
@@ -104,7 +105,8 @@ struct Schema {
                     table: name, name: row.text(0), declaredType: declared, isNotNull: row.integer(2) != 0,
                     isDeclaredNotNull: row.integer(2) != 0,
                     keyPosition: row.integer(3), isStored: row.integer(4) != 2, isGenerated: row.integer(4) > 1,
-                    isHidden: row.integer(4) == 1, type: type, defaultValue: row.isNull(5) ? nil : row.text(5)))
+                    isHidden: row.integer(4) == 1, type: type, defaultValue: row.isNull(5) ? nil : row.text(5),
+                    collation: database.collation(of: row.text(0), in: name)))
         }
         var (indexes, hasKeyIndex) = ([Index](), isWithoutRowID)
         try database.rows("SELECT name, \"unique\", origin FROM pragma_index_list(\(Self.quoted(name)))") { row in

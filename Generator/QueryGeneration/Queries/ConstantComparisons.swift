@@ -8,8 +8,11 @@ struct ConstantComparisons {
     /// The tokens of each parameter.
     private let tokens: [[Int]]
     private let schema: Schema
+    /// The parameters whose comparisons the generator has adapted.
+    private let adapted: Set<Int>
 
-    private static let classes: [String: StorageClasses] = {
+    /// The storage classes of the types that the library itself stores.
+    static let classes: [String: StorageClasses] = {
         var classes: [String: StorageClasses] = ["Data": .blob, "[UInt8]": .blob]
         for name in ["Date", "Decimal", "DqliteDay", "String", "URL", "UUID"] { classes[name] = .text }
         for name in ["Bool", "Double", "Float"] { classes[name] = .number }
@@ -17,24 +20,16 @@ struct ConstantComparisons {
         return classes
     }()
 
-    init(_ function: QueryFunction, of query: Query, _ schema: Schema) throws(Mistake) {
-        (self.sql, self.parameters, self.schema) = (query.sql, function.parameters, schema)
+    init(_ function: QueryFunction, of query: Query, adapted: Set<Int>, _ schema: Schema) throws(Mistake) {
+        (self.sql, self.parameters, self.adapted, self.schema) = (query.sql, function.parameters, adapted, schema)
         self.tokens = try ParameterNumbers(query).tokens
     }
 
     func first(in database: Database) -> Mistake? {
         let values = self.tokens.indices.flatMap { index in self.tokens[index].map { (token: $0, value: index) } }
         let text = BoundSQL(self.sql.file.text(self.sql.range), values: values.sorted { $0 < $1 }.map(\.value))
-        // The comparisons in CHECK constraints are not those of the statement.
-        try? database.run("PRAGMA ignore_check_constraints = ON")
-        let analysis = try? StatementAnalysis(text.numbered(), in: database, self.schema, .second)
-        try? database.run("PRAGMA ignore_check_constraints = OFF")
-        let fields = self.parameters.map(\.type).map { type in
-            Relation.Field(
-                classes: (type.form?.classes ?? Self.classes[type.name] ?? .any) | .null,
-                isNeverNumber: Self.isNeverNumber(type))
-        }
-        for operands in analysis?.comparisons(parameters: fields) ?? [] {
+        let fields = self.parameters.map { Self.field($0.type) }
+        for operands in database.comparisons(in: text.numbered(), fields, self.schema)?.comparedOperands ?? [] {
             let places = operands.map(self.place(of:))
             let names = places.map { $0.map { " (\($0.name))" } ?? "" }
             let message =
@@ -45,9 +40,16 @@ struct ConstantComparisons {
         return nil
     }
 
+    /// Returns the values that a parameter can have.
+    static func field(_ type: ValueType) -> Relation.Field {
+        Relation.Field(
+            classes: (type.form?.classes ?? self.classes[type.name] ?? .any) | .null,
+            isNeverNumber: self.isNeverNumber(type))
+    }
+
     private func typeMismatch(_ operands: [Interpreter.Operand], _ names: [String]) -> String? {
         let classes = operands.map { self.classes(of: $0.value) }
-        guard !classes[0].intersects(classes[1]), !operands.contains(where: self.isAdaptedByClient) else { return nil }
+        guard !classes[0].intersects(classes[1]), !operands.contains(where: self.isAdapted) else { return nil }
         let sides = zip(classes, names).map { ($0 == .number ? "a number" : $0 == .blob ? "a BLOB" : "text") + $1 }
         return "SQLite compares \(sides[0]) with \(sides[1]) by their types alone, whatever their values are; convert "
             + "one side, as with CAST or unixepoch(), or give it the type and stored form of the other"
@@ -98,12 +100,12 @@ struct ConstantComparisons {
 
     // MARK: Decimals
 
-    /// Describes a `<` between a `Decimal` that is text and a value that the client does not adapt.
+    /// Describes a `<` between a `Decimal` that is text and a value that is no parameter.
     private func decimalAsText(_ operands: [Interpreter.Operand], _ names: [String]) -> String? {
         for (side, other) in [(0, 1), (1, 0)] where operands[other].value.parameter == 0 {
             // Text has the sign of its number, so a comparison with zero is right.
             let isZero = operands[other].writer.map { $0.opcode == .integer ? $0.p1 == 0 : $0.p4 == "0" } == true
-            guard !isZero, operands[side].value.classes.notNull == .text,
+            guard !isZero, !operands[side].hasOwnCollation, operands[side].value.classes.notNull == .text,
                 let column = operands[side].value.origin.column.map({ self.schema.columns[$0] }),
                 column.type.name == "Decimal", column.type.form ?? .standard == .standard,
                 self.isOrdered(column.name)
@@ -140,34 +142,19 @@ struct ConstantComparisons {
         self.sql.tokens.indices.contains(index) && "<>=!".utf8.contains(self.sql.file.bytes[self.sql.offset(index)])
     }
 
-    /// Returns `true` for a `Decimal` whose comparison the client makes numeric when the function is called.
-    private func isAdaptedByClient(_ operand: Interpreter.Operand) -> Bool {
+    /// Returns `true` for a `Decimal` that the function compares as a number.
+    private func isAdapted(_ operand: Interpreter.Operand) -> Bool {
         // An operand can be one of several parameters, which the analysis does not list.
         let indexes = operand.value.parameter == -1 ? Array(self.parameters.indices) : operand.parameters.map { $0 - 1 }
-        return indexes.contains { index in
-            self.parameters[index].type.name == "Decimal" && self.parameters[index].type.form == nil
-                && self.tokens[index].contains { self.isOperand($0..<$0 + 1, isRow: false) }
-        }
+        return indexes.contains { self.adapted.contains($0) && self.parameters[$0].type.name == "Decimal" }
     }
+}
 
-    /// Returns `true` if the text shows that an expression is compared: alone, or in a list, a row value, or
-    /// `coalesce`. The client sees nothing but the text, and cannot adapt every row value before IN.
-    private func isOperand(_ tokens: Range<Int>, isRow: Bool) -> Bool {
-        let (sql, before, after) = (self.sql, tokens.lowerBound - 1, tokens.upperBound)
-        if sql.isWord(after, in: ["IN", "NOT"]) { return !isRow }
-        if self.isSign(before) || self.isSign(after) || sql.isWord(after, in: ["IS", "BETWEEN"])
-            || sql.isWord(before, in: ["IS", "NOT", "BETWEEN", "AND", "IN", "CASE", "WHEN"])
-            || sql.isWord(before - 1, "DISTINCT")
-        {
-            return true
-        }
-        let depth = sql.depths[tokens.lowerBound]
-        guard sql.isSymbol(before, "(") || sql.isSymbol(before, ","),
-            let open = (0...before).last(where: { sql.depths[$0] < depth }),
-            !sql.isWord(open + 1, in: ["SELECT", "VALUES", "WITH"])
-        else { return false }
-        let end = min(sql.end(from: after, depth: depth) + 1, sql.count)
-        if sql.isWord(open - 1, in: ["COALESCE", "IFNULL"]) { return self.isOperand(open - 1..<end, isRow: false) }
-        return self.isOperand(open..<end, isRow: before != open || after != end - 1)
+extension Database {
+    /// Analyzes a statement without the comparisons in CHECK constraints, which are not its own.
+    func comparisons(in sql: String, _ parameters: [Relation.Field], _ schema: Schema) -> Interpreter? {
+        try? self.run("PRAGMA ignore_check_constraints = ON")
+        defer { try? self.run("PRAGMA ignore_check_constraints = OFF") }
+        return (try? StatementAnalysis(sql, in: self, schema, .second))?.run(parameters: parameters)
     }
 }

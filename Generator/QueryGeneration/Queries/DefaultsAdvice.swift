@@ -1,10 +1,10 @@
-/// Suggests the line `defaults: 2` at the first statement whose function it would improve.
+/// Suggests the line `defaults: 3` at the first statement whose function it would improve.
 struct DefaultsAdvice {
     /// An analyzer with these defaults, or `nil` if no advice is due.
     private var analyzer: QueryAnalyzer?
 
-    init(_ settings: Configuration, _ database: Database, _ schema: Schema) {
-        if settings.defaults == nil { self.analyzer = QueryAnalyzer(database: database, schema: schema, .second) }
+    init(_ settings: Configuration, _ analyzer: QueryAnalyzer) {
+        if settings.defaults == nil { self.analyzer = QueryAnalyzer(analyzer.indexed, plain: analyzer.plain, .third) }
     }
 
     mutating func check(_ function: QueryFunction, of query: Query, _ diagnostics: inout Diagnostics) {
@@ -15,7 +15,7 @@ struct DefaultsAdvice {
         self.analyzer = nil
         diagnostics.warning(
             query.sql.file, query.nameOffset,
-            "add \"defaults: 2\" to queries.conf for better types, such as \"\(new)\" instead of \"\(old)\" here; "
+            "add \"defaults: 3\" to queries.conf for better types, such as \"\(new)\" instead of \"\(old)\" here; "
                 + "\"defaults: 1\" keeps the types without this warning")
     }
 

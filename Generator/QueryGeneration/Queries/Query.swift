@@ -40,6 +40,8 @@ struct Query {
     var rowType: SourceFile.Word?
     /// Whether the statement may read whole tables and sort without an index.
     var allowsScan = false
+    /// Whether all parameters are compared in their stored forms.
+    var keepsComparisons = false
     /// The offset of `-- values: many`, with which an INSERT accepts many rows, or `nil` if it is missing.
     var manyValuesOffset: Int?
     var sql: SQLText

@@ -1,200 +1,95 @@
 /// Turns a statement into a function, or finds the mistake in it.
 struct QueryAnalyzer {
-    let database: Database
-    let schema: Schema
+    /// The database of the migrations. It decides the plan, and the types that earlier defaults have promised.
+    let indexed: Catalog
+    /// The same without any index, and with only the unique ones.
+    let plain: [Catalog]
     private let defaults: Defaults
     private let warnings: ColumnWarnings
 
-    init(database: Database, schema: Schema, _ defaults: Defaults) {
-        self.defaults = defaults
-        self.database = database
-        self.schema = schema
-        self.warnings = ColumnWarnings(schema, database)
+    var schema: Schema { self.indexed.schema }
+
+    init(database: Database, schema: Schema, _ defaults: Defaults, _ settings: Configuration? = nil) throws(SQLError) {
+        let indexed = Catalog(database: database, schema: schema)
+        let hasUnique = schema.tables.flatMap(\.indexes).contains { $0.isExplicit && $0.isUnique }
+        let plain = try (hasUnique ? [false, true] : [false]).map { keeps throws(SQLError) in
+            try indexed.withoutIndexes(keepsUnique: keeps, settings)
+        }
+        self.init(indexed, plain: plain, defaults)
+    }
+
+    init(_ indexed: Catalog, plain: [Catalog], _ defaults: Defaults) {
+        (self.indexed, self.plain, self.defaults) = (indexed, plain, defaults)
+        self.warnings = ColumnWarnings(indexed.schema, indexed.database)
     }
 
     /// Analyzes a statement.
     ///
     /// - Throws: The first mistake.
     func function(for query: Query, _ diagnostics: inout Diagnostics) throws(Mistake) -> QueryFunction {
-        try self.checkKind(query)
-        try SQLCMacros.check(query.sql)
-        let original = try self.prepare(query)
-        try QuotedNames(sql: query.sql, schema: self.schema, database: self.database).check(&diagnostics)
-        try self.checkCommand(query, original, &diagnostics)
-        let numbers = try ParameterNumbers(query)
-        let expansion = ColumnExpansion(sql: query.sql, schema: self.schema, database: self.database)
-        let edits = try expansion.edits()
-        let expanded = SQLRewriter(query, numbers, edits: edits)
-        let text = expanded.plainText
-        let disagreement = Mistake(
-            edits.first?.range.lowerBound ?? query.sql.offset(0),
-            "cannot show that the generated SQL means the same as this statement; list the columns by name, and name "
-                + "each column of a subquery with AS")
-        guard let statement = try? self.database.prepare(text), statement.columnCount == original.columnCount else {
-            throw disagreement
+        let text = query.sql.file.text(query.sql.range)
+        // Only a statement with INDEXED BY needs all indexes.
+        let plain = self.plain.first { (try? $0.database.prepare(text)) != nil } ?? self.indexed
+        let inference = self.inference(in: self.defaults == .third ? plain : self.indexed, self.defaults, self.warnings)
+        var function = try inference.function(for: query, &diagnostics)
+        let released = function
+        if self.defaults != .third { self.addTypes(to: &function, of: query, in: plain) }
+
+        let forms = ParameterForms(function, of: query, in: plain)
+        let constant = try ConstantComparisons(function, of: query, adapted: forms.adapted, plain.schema).first(
+            in: plain.database)
+        if let mistake = constant ?? forms.mistake {
+            // An older program can be right, because its columns need not hold what their types suggest.
+            guard try self.wasAccepted(released, of: query, adapted: forms.adapted) else { throw mistake }
+            diagnostics.warning(query.sql.file, mistake.offset, mistake.message)
         }
-        let (parameters, types) = try self.types(of: query, numbers, BoundSQL(text, values: numbers.values), statement)
-        let groups = expansion.groups(edits, query.macros)
-        let columns = try ColumnTypes(
-            query, statement, query.command.returnsRows ? types : [], groups: groups, self.defaults, &diagnostics)
-        try self.checkUnits(of: parameters.decimalsWithoutForm + columns.decimalsWithoutForm, in: text)
-        for use in parameters.uses + columns.uses { self.warnings.check(use, in: query.sql.file, &diagnostics) }
-        var id: InsertedID?
-        if query.command == .lastid, let table = expansion.target()?.table {
-            id = try InsertedID(query, table, self.schema, self.database, &diagnostics)
+        for warning in forms.warnings { diagnostics.warning(query.sql.file, warning.offset, warning.message) }
+        // Only the client can keep the results of such a function, because it sees how the program's types are stored.
+        func decide(_ function: inout QueryFunction, _ forms: ParameterForms) {
+            function.isFinal =
+                self.defaults == .third || query.keepsComparisons || constant == nil && !forms.isUndecided
+            if function.isFinal { forms.apply(to: &function) }
         }
-        let pieces = expanded.pieces(parameters, suffix: id?.returning ?? "")
-        let check = RewriteCheck(query: query, numbers: numbers, expansion: expansion)
-        guard check.agrees(with: pieces, suffix: id?.returning ?? "") else { throw disagreement }
-        if !query.allowsScan { try self.checkPlan(query, text, &diagnostics) }
-        let isStruct = columns.list.count > 1 || columns.list.first?.group != nil
-        let isReleased =
-            self.keepsReleasedForm(of: query) && !columns.hasDuplicates && columns.list.count == types.count
-        var function = QueryFunction(
-            name: query.name, command: query.command, documentation: query.documentation, parameters: parameters.list,
-            releasedParameters: isReleased ? parameters.released : nil, columns: columns.list,
-            rowType: query.rowType?.text ?? (isStruct ? SwiftName.type(query.name) + "Row" : nil),
-            pieces: pieces, isReadOnly: statement.isReadOnly)
-        if let id, id.returning != nil {
-            let type = id.type ?? SwiftType(name: "Int", classes: .integer)
-            function.columns = [QueryFunction.Column(name: "id", type: ValueType(type, isOptional: false))]
-            if id.type != nil { function.command = .one }
+        decide(&function, forms)
+        for (index, overload) in function.overloads.enumerated() {
+            decide(&function.overloads[index], ParameterForms(overload, of: query, in: plain))
+        }
+        guard !query.allowsScan else { return function }
+        let plan = try inference.located(query) { () throws(SQLError) in
+            try QueryPlan(forms.sentText, sql: query.sql, in: self.indexed.database, self.schema)
+        }
+        if let (offset, message) = plan.warning {
+            diagnostics.warning(query.sql.file, offset, message + forms.adviceForPlan)
         }
         return function
     }
 
-    /// Returns `true` if a program can depend on the function that the first release generated.
-    private func keepsReleasedForm(of query: Query) -> Bool {
-        self.defaults == .first && query.hasReleasedHeader && query.macros.isEmpty
+    private func inference(in catalog: Catalog, _ defaults: Defaults, _ warnings: ColumnWarnings) -> FunctionInference {
+        FunctionInference(database: catalog.database, schema: catalog.schema, defaults: defaults, warnings: warnings)
     }
 
-    /// Infers the types of the parameters and of the result from the statement with its columns expanded.
-    private func types(
-        of query: Query, _ numbers: ParameterNumbers, _ expanded: BoundSQL, _ statement: Statement
-    ) throws(Mistake) -> (ParameterTypes, [StatementAnalysis.Column]) {
-        let text = expanded.sql.file.text(expanded.sql.range)
-        let sorted = try self.located(query) { () throws(SQLError) in
-            try StatementAnalysis(text, in: self.database, self.schema, self.defaults)
-        }
-        let unsorted = self.defaults == .first ? nil : UnsortedStatement(expanded, self.database, self.schema)
-        let analysis = unsorted?.analysis ?? sorted
-        var uses = sorted.parameters(count: numbers.tokens.count)
-        uses = unsorted?.parameters(sorted: uses) ?? uses
-        let released = sorted.released?.parameters(count: uses.count)
-        func parameters(allowsNewOptionals: Bool) throws(Mistake) -> ParameterTypes {
-            try ParameterTypes(
-                query, numbers, uses, released: released ?? uses, self.schema, self.defaults,
-                allowsNewOptionals: allowsNewOptionals)
-        }
-        var inferred = try parameters(allowsNewOptionals: true)
-        var types = analysis.columns(parameters: inferred.fields, of: statement)
-        // A parameter that accepts NULL can make a result optional. No overload could keep the released type of the
-        // row, so the parameter stays as it was.
-        if inferred.hasNewOptionals, self.keepsReleasedForm(of: query), released == nil, query.command.returnsRows {
-            let required = try parameters(allowsNewOptionals: false)
-            let before = analysis.columns(parameters: required.fields, of: statement)
-            if before != types { (inferred, types) = (required, before) }
-        }
-        if let (name, message) = sorted.wrongCall(parameters: inferred.arguments) {
-            throw Mistake(query.sql.offset(query.sql.firstName(name) ?? 0), message)
-        }
-        let lists = EmptyLists(sql: expanded, omitted: unsorted?.omitted ?? [], parameters: inferred)
-        for index in lists.nullableColumns(self.database, self.schema, self.defaults) where index < types.count {
-            types[index].canBeNull = true
-        }
-        let conditions = ResultItems(expanded.sql).areConditions
-        for (index, isCondition) in conditions.enumerated() where isCondition && index < types.count {
-            if types[index].type.classes == .integer { types[index].type = .bool }
-        }
-        return (inferred, types)
+    /// Gives each `DqliteValue` the type that it has with the newest defaults, and keeps the released form too.
+    private func addTypes(to function: inout QueryFunction, of query: Query, in plain: Catalog) {
+        let untyped = function.parameters.indices.filter { function.parameters[$0].type.name == SwiftType.value.name }
+        guard !untyped.isEmpty else { return }
+        var (ignored, parameters) = (Diagnostics(), function.parameters)
+        let inference = self.inference(in: plain, .third, ColumnWarnings(plain.schema, plain.database))
+        guard let better = try? inference.function(for: query, &ignored) else { return }
+        for index in untyped { parameters[index].type = better.parameters[index].type }
+        guard parameters.map(\.type) != function.parameters.map(\.type) else { return }
+        var released = function
+        released.overloads = []
+        (function.overloads, function.parameters) = ([released] + function.overloads, parameters)
     }
 
-    // MARK: Mistakes
-
-    /// Rejects a `Decimal` without a form in a statement that uses cents. Only its author knows whether the value is an
-    /// amount or a factor, and a wrong guess would be off by a factor of 100.
-    private func checkUnits(of decimals: [Query.TypeAnnotation], in text: String) throws(Mistake) {
-        guard let annotation = decimals.first, case let sql = SQLText(text),
-            let column = self.schema.columns.first(where: { $0.type.form == .cents && sql.firstName($0.name) != nil })
-        else { return }
-        throw Mistake(
-            annotation.offset,
-            "\(column.table).\(column.name) contains cents; write \"Decimal cents\" if \(annotation.name) is such an "
-                + "amount, or \"Decimal standard\" if it is not")
-    }
-
-    /// Rejects statements that do not belong in a query file.
-    private func checkKind(_ query: Query) throws(Mistake) {
-        let sql = query.sql
-        if sql.isWord(0, in: ["SELECT", "VALUES", "WITH", "INSERT", "REPLACE", "UPDATE", "DELETE"]) { return }
-        let word = sql.text(0).uppercased()
-        let reason =
-            switch word {
-            case "CREATE", "ALTER", "DROP", "REINDEX", "ANALYZE": "changes the schema; put it in a migration"
-            case "BEGIN", "COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE":
-                "controls a transaction; use write or read in Swift"
-            case "ATTACH", "DETACH": "is not supported, because a session has only one database"
-            case "PRAGMA", "VACUUM", "EXPLAIN":
-                "is not a query; pass it to execute or query in Swift"
-            default: ""
-            }
-        guard reason.isEmpty else { throw Mistake(sql.offset(0), "\(word) \(reason)") }
-    }
-
-    private func prepare(_ query: Query) throws(Mistake) -> Statement {
-        try self.located(query) { () throws(SQLError) in
-            try self.database.prepare(query.sql.file.text(query.sql.range))
+    /// Returns `true` if the releases that introduced these defaults have built a function despite its comparisons.
+    private func wasAccepted(_ function: QueryFunction, of query: Query, adapted: Set<Int>) throws(Mistake) -> Bool {
+        switch self.defaults {
+        case .first: true
+        case .second:
+            try ConstantComparisons(function, of: query, adapted: adapted, self.schema).first(in: self.indexed.database)
+                == nil
+        case .third: false
         }
-    }
-
-    /// Converts a SQLite error to a mistake with a location in the file.
-    private func located<Result>(_ query: Query, _ body: () throws(SQLError) -> Result) throws(Mistake) -> Result {
-        do throws(SQLError) { return try body() } catch {
-            throw SQLMistake(
-                error: error, start: query.sql.range.lowerBound, sql: query.sql, schema: self.schema,
-                database: self.database
-            ).located
-        }
-    }
-
-    private func checkCommand(_ query: Query, _ statement: Statement, _ diagnostics: inout Diagnostics) throws(Mistake)
-    {
-        let hasColumns = statement.columnCount > 0
-        let command = query.commandName
-        if query.command.returnsRows, !hasColumns {
-            throw Mistake(
-                query.commandOffset,
-                "\(command) needs columns, but this statement returns none; use :exec, or add RETURNING")
-        }
-        if !query.command.returnsRows, let rowType = query.rowType {
-            throw Mistake(rowType.offset, "\(command) returns no rows")
-        }
-        if !query.command.returnsRows, hasColumns {
-            let message = "\(command) ignores the columns that this statement returns; use :one, :optional, or :many"
-            // A statement that only reads has no number of changed rows.
-            guard query.command == .exec || (query.command != .lastid && !statement.isReadOnly) else {
-                throw Mistake(query.commandOffset, message)
-            }
-            diagnostics.warning(query.sql.file, query.commandOffset, message)
-        }
-        if query.command == .lastid, self.statementWord(query.sql) != "INSERT" {
-            throw Mistake(query.commandOffset, "\(command) needs an INSERT; use :exec or :execrows")
-        }
-    }
-
-    /// Returns the first keyword of the statement after any WITH clause, such as SELECT. REPLACE counts as INSERT.
-    private func statementWord(_ sql: SQLText) -> String {
-        let words: [StaticString] = ["SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"]
-        guard let index = sql.first(from: 0, depth: 0, where: { sql.isWord($0, in: words) }) else { return "" }
-        let word = sql.text(index).uppercased()
-        return word == "REPLACE" ? "INSERT" : word
-    }
-
-    private func checkPlan(_ query: Query, _ text: String, _ diagnostics: inout Diagnostics) throws(Mistake) {
-        let plan = try self.located(query) { () throws(SQLError) in
-            try QueryPlan(text, sql: query.sql, in: self.database, self.schema)
-        }
-        guard let warning = plan.warning else { return }
-        diagnostics.warning(query.sql.file, warning.offset, warning.message)
     }
 }

@@ -53,7 +53,7 @@ struct QueryFileParser {
         return nil
     }
 
-    static let annotations = ["name", "param", "column", "row", "scan", "values"]
+    static let annotations = ["name", "param", "column", "row", "scan", "values", "comparisons"]
     /// Commands of sqlc that have another name here.
     private static let aliases: [String: Query.Command] = [":execlastid": .lastid, ":copyfrom": .execrows]
 
@@ -225,6 +225,11 @@ struct QueryFileParser {
                 throw Mistake(annotation.offset, "expected \"-- scan: ok\"")
             }
             query.allowsScan = true
+        case "comparisons":
+            guard annotation.words.map(\.text) == ["unchanged"] else {
+                throw Mistake(annotation.offset, "expected \"-- comparisons: unchanged\"")
+            }
+            query.keepsComparisons = true
         default:
             guard annotation.words.map(\.text) == ["many"] else {
                 throw Mistake(annotation.offset, "expected \"-- values: many\"")

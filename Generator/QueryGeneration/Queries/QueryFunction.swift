@@ -1,3 +1,5 @@
+internal import DqliteSQL
+
 /// A function to generate for a statement.
 struct QueryFunction {
     struct Parameter {
@@ -47,8 +49,10 @@ struct QueryFunction {
     var documentation: [String]
     /// The parameters, in the order in which SQLite numbers them.
     var parameters: [Parameter]
-    /// The parameters that the first release generated, or `nil` if it rejected the statement.
-    var releasedParameters: [Parameter]?
+    /// The same function with the parameters that earlier releases generated.
+    var overloads: [QueryFunction] = []
+    /// Whether the function is a method of a batch too. The first release had no batches.
+    var isInBatches = true
     var columns: [Column]
     /// The type of the rows, or `nil` if the result is a single value for each row.
     var rowType: String?
@@ -56,10 +60,16 @@ struct QueryFunction {
     var sharesRowType = false
     var pieces: [Piece]
     var isReadOnly: Bool
+    /// The values that the pieces bind in another form. Their indexes follow those of the parameters.
+    var otherForms: [(parameter: Int, form: SQLParameter.Form)] = []
+    /// Whether the build has decided all comparisons. Otherwise, the client adapts them as for any SQL.
+    var isFinal = true
+    /// Whether the statement changes a view, for which SQLite counts no rows.
+    var changesView = false
 
     /// The names in the types of all parameters and columns.
     var typeNames: [String] {
-        ((self.parameters + (self.releasedParameters ?? [])).map(\.type) + self.columns.map(\.type)).flatMap(
+        ((self.parameters + self.overloads.flatMap(\.parameters)).map(\.type) + self.columns.map(\.type)).flatMap(
             \.identifiers)
     }
 }

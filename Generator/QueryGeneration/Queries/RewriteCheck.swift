@@ -48,13 +48,16 @@ struct RewriteCheck {
     }
 
     /// Returns what the generated code sends, or `nil` if it would bind too few or too many values.
-    private static func sent(_ pieces: [QueryFunction.Piece]) -> BoundSQL? {
+    ///
+    /// - Parameter marks: The texts before and after the repeated values.
+    static func sent(_ pieces: [QueryFunction.Piece], marks: (String, String) = ("", "")) -> BoundSQL? {
         var (text, bindings) = ("", [Int]())
         for piece in pieces {
             switch piece {
             case .text(let part, let parameters): (text, bindings) = (text + part, bindings + parameters)
             case .list(let parameter): (text, bindings) = (text + "?", bindings + [parameter])
-            case .rows(let row, let parameters, _): (text, bindings) = (text + "VALUES " + row, bindings + parameters)
+            case .rows(let row, let parameters, _):
+                (text, bindings) = (text + marks.0 + "VALUES " + row + marks.1, bindings + parameters)
             }
         }
         let numbers = ParameterNumbers.ofSQLite(SQLText(text))

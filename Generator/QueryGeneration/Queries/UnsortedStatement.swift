@@ -28,7 +28,7 @@ struct UnsortedStatement {
     }
 
     /// Returns the tokens of each ORDER BY, except in windows, where the order defines the values.
-    private static func sortingTokens(_ sql: SQLText) -> Set<Int> {
+    static func sortingTokens(_ sql: SQLText) -> Set<Int> {
         var tokens: Set<Int> = []
         for order in sql.tokens.indices where sql.isWord(order, "ORDER") {
             let depth = sql.depths[order]

@@ -1,3 +1,5 @@
+internal import DqliteSQL
+
 /// The tokens of a statement, without comments.
 struct SQLText {
     let file: SourceFile
@@ -88,15 +90,10 @@ struct SQLText {
         switch self.tokens[index].kind {
         case .word: return self.text(index)
         case .quotedName, .string:
-            // Work with bytes, because Swift treats a quote and a following accent as one character.
-            let bytes = self.file.bytes[self.tokens[index].range]
-            guard bytes.count >= 2, let quote = bytes.first, !Token.isName(quote) else { return nil }
-            var (name, rest) = ([UInt8](), bytes.dropFirst().dropLast())
-            while let byte = rest.popFirst() {
-                name.append(byte)
-                if byte == quote, quote != UInt8(ascii: "[") { _ = rest.popFirst() }
+            return self.file.bytes[self.tokens[index].range].withUnsafeBytes { bytes in
+                let token = SQLToken(at: 0, in: bytes)
+                return token.kind == .blob ? nil : String(decoding: token.unquoted(in: bytes), as: UTF8.self)
             }
-            return String(decoding: name, as: UTF8.self)
         default: return nil
         }
     }

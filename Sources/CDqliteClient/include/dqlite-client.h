@@ -157,7 +157,10 @@ enum {
     // loses the write lock after 3 s instead of 60 s.
     DQLITE_CLIENT_HEARTBEATS = 7,
     // 1 asks for the types that dqlite_client_column_decltype() returns (0). This makes short queries slower.
-    DQLITE_CLIENT_DECLARED_TYPES = 8
+    DQLITE_CLIENT_DECLARED_TYPES = 8,
+    // 1 makes dqlite_client_bind_*() fail with DQLITE_CLIENT_MISUSE while the statement's rows are being read, as in
+    // SQLite (0). Set it in new programs: after a forgotten dqlite_client_reset(), a step would return an old row.
+    DQLITE_CLIENT_STRICT_BINDS = 9
 };
 
 // Sets an option for all later calls.
@@ -171,11 +174,14 @@ DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 
 // MARK: Statements
 //
-// Outside a transaction, each statement is committed separately, and may run on another leader than the previous one.
-// The node therefore rejects statements that would leave state behind: BEGIN, TEMP objects, and PRAGMA settings.
+// Outside a transaction, each call may run on another leader than the previous one. No state lasts from one call to the
+// next, so the node rejects a call that is only BEGIN, a TEMP object, or PRAGMA settings.
 
 // Runs one or more statements without parameters, and discards their rows. The first error ends the call, and the
 // statements before it keep their effect. SQL with a parameter fails with DQLITE_CLIENT_MISUSE.
+//
+// Outside a transaction, a script of several statements can have its own transactions, TEMP objects, and PRAGMA
+// settings. These end with the call. If the script leaves a transaction open, that is rolled back, and the call fails.
 DQLITE_CLIENT_API int dqlite_client_exec(dqlite_client *client, const char *sql);
 
 // Lets the leader check one statement, and stores it in `*stmt`, or NULL if the call fails. The statement remains
@@ -210,8 +216,8 @@ DQLITE_CLIENT_API void dqlite_client_clear_bindings(dqlite_client_stmt *stmt);
 DQLITE_CLIENT_API int dqlite_client_execute(dqlite_client_stmt *stmt);
 
 // Return the results of sqlite3_changes() and sqlite3_last_insert_rowid() for the last successful dqlite_client_exec()
-// or dqlite_client_execute(), or for the last INSERT, UPDATE, or DELETE that dqlite_client_step() has run. If that has
-// RETURNING, they return -1 and 0; count its rows instead.
+// or dqlite_client_execute(), or for the last INSERT, UPDATE, or DELETE that dqlite_client_step() has run. With RETURNING,
+// they return -1 and 0 until its last row has arrived, and always with nodes up to 0.4.0.
 DQLITE_CLIENT_API int64_t dqlite_client_changes(const dqlite_client *client);
 DQLITE_CLIENT_API int64_t dqlite_client_last_insert_rowid(const dqlite_client *client);
 
@@ -275,7 +281,9 @@ enum {
 
 // Begins a transaction. All statements belong to it until you call dqlite_client_commit() or dqlite_client_rollback().
 // If it ends earlier, for example because the leader fails, they fail instead of being committed separately. They may
-// use savepoints and TEMP objects, which end with the transaction, but must not be COMMIT or ROLLBACK.
+// use savepoints and TEMP objects, which end with the transaction. COMMIT or ROLLBACK at the end of a call ends it
+// too, except that nodes up to 0.4.0 do not report that. SQLite ignores PRAGMA foreign_keys in a transaction, so rebuild
+// a table with one script for dqlite_client_exec() instead.
 DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
 // Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the

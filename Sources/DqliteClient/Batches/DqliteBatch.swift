@@ -1,3 +1,5 @@
+import Synchronization
+
 /// Statements that run together: in one round trip, all or nothing, and exactly once.
 ///
 /// ```swift
@@ -14,10 +16,16 @@
 /// A batch has at most 10,000 statements, and their rows have at most 16 MiB together.
 public struct DqliteBatch: Sendable {
     struct Element: Sendable {
+        private static let lastID = Atomic<UInt64>(0)
+
+        private let id = Element.lastID.wrappingAdd(1, ordering: .relaxed).newValue
         var query: DqliteQuery
         var requiredChanges: Int?
         var file: String
         var line: Int
+
+        /// Returns `true` if both have the same SQL and values. A query with NaN does not equal itself.
+        func isSame(as other: Element) -> Bool { self.id == other.id || self.query == other.query }
     }
 
     private(set) var elements: [Element] = []
@@ -38,8 +46,9 @@ public struct DqliteBatch: Sendable {
     public mutating func add(
         _ query: DqliteQuery, requiringChanges changes: Int? = nil, file: String = #fileID, line: Int = #line
     ) -> DqliteBatchStatement<DqliteBatchOutput> {
-        self.elements.append(Element(query: query, requiredChanges: changes, file: file, line: line))
-        return DqliteBatchStatement(index: self.elements.count - 1, sql: query.sql) { $0 }
+        let element = Element(query: query, requiredChanges: changes, file: file, line: line)
+        self.elements.append(element)
+        return DqliteBatchStatement(index: self.elements.count - 1, element: element) { $0 }
     }
 
     /// Stands for the whole batch where the client needs one statement.
@@ -57,13 +66,14 @@ public struct DqliteBatch: Sendable {
 public struct DqliteBatchStatement<Value>: Sendable {
     /// The position of the statement in its batch, from 0 on. Compare it with ``DqliteError/failedStatement``.
     public let index: Int
-    let sql: String
+    let element: DqliteBatch.Element
     let decode: @Sendable (DqliteBatchOutput) throws -> Value
 
     /// Returns the same statement with a converted result. The closure runs when you read the result.
     public func map<Converted>(
         _ convert: @escaping @Sendable (Value) throws -> Converted
     ) -> DqliteBatchStatement<Converted> {
-        DqliteBatchStatement<Converted>(index: self.index, sql: self.sql) { [decode] in try convert(decode($0)) }
+        DqliteBatchStatement<Converted>(index: self.index, element: self.element) { [decode] in try convert(decode($0))
+        }
     }
 }

@@ -9,10 +9,10 @@ public struct DqliteBatchResults: Sendable {
     public subscript<Value>(statement: DqliteBatchStatement<Value>) -> Value {
         get throws {
             let output = self.outputs.indices.contains(statement.index) ? self.outputs[statement.index] : nil
-            guard let output, output.element.query.sql == statement.sql else {
+            guard let output, output.element.isSame(as: statement.element) else {
                 throw DqliteError(
                     .invalidQuery, outcome: self.outputs.first?.outcome ?? .notCommitted,
-                    reason: "the statement belongs to another batch", sql: statement.sql)
+                    reason: "the statement belongs to another batch", sql: statement.element.query.sql)
             }
             return try statement.decode(output)
         }

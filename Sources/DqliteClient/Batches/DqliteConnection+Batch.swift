@@ -27,7 +27,8 @@ extension DqliteConnection {
                 if options.context.write?.resolves == true {
                     return try await requester.rows(QuerySQLRequest(), options: options, origin: origin).collect()
                 }
-                return try await requester.rows(batch.request(), options: options, origin: origin).collect()
+                let request = try batch.request(options, self.configuration)
+                return try await requester.rows(request, options: options, origin: origin).collect()
             }
             return try batch.results(in: rows, outcome: transaction == nil ? .committed : .unknown)
         } catch {
@@ -49,11 +50,13 @@ extension DqliteTransaction {
 }
 
 extension DqliteBatch {
-    fileprivate func request() throws(DqliteError) -> AtomicBatchRequest {
+    fileprivate func request(
+        _ options: DqliteCallOptions, _ configuration: DqliteConnectionConfiguration
+    ) throws(DqliteError) -> AtomicBatchRequest {
         var request = AtomicBatchRequest()
         for (index, element) in self.elements.enumerated() {
             do throws(DqliteError) {
-                let (sql, parameters) = try element.query.protocolForm()
+                let (sql, parameters) = try element.query.protocolForm(options, configuration)
                 let changes = try element.checkedChanges().map { UInt64($0) }
                 request.statements.append(BatchStatement(sql: sql, parameters: parameters, requiredChanges: changes))
             } catch {

@@ -1,3 +1,5 @@
+import DqliteSQL
+
 extension DqliteQueryable {
     /// Runs the statements of a batch in one transaction, or in a savepoint if this value is a transaction.
     ///
@@ -61,15 +63,15 @@ extension DqliteTransaction {
         _ element: DqliteBatch.Element, at index: Int, _ options: DqliteCallOptions, _ outcome: DqliteError.Outcome
     ) async throws(DqliteError) -> DqliteBatchOutput {
         let (query, required) = (element.query, try element.checkedChanges())
-        let word = SQLScanner.tokens(of: query.sql).first ?? ""
-        guard !Self.controlWords.contains(word), !SQLScanner(query.sql).hasSeveralStatements else {
+        let word = SQLText.words(of: query.sql).first ?? ""
+        guard !Self.controlWords.contains(word), !SQLText.hasSeveralStatements(query.sql) else {
             throw DqliteError(
                 .invalidQuery, reason: "each element of a batch is one statement, and does not control transactions")
         }
         let before = try await self.value("SELECT total_changes()", as: Int64.self, options: options)
         var rows: [DqliteRow] = []
         // C dqlite cannot run every write as a query.
-        if Self.changingWords.contains(word), !SQLScanner.contains("RETURNING", in: query.sql) {
+        if Self.changingWords.contains(word), !SQLText.contains("RETURNING", in: query.sql) {
             try await self.execute(query, options: options)
         } else {
             rows = try await self.query(query, options: options).collect()

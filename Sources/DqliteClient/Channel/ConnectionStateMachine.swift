@@ -1,4 +1,5 @@
 package import DqliteProtocol
+import DqliteSQL
 package import NIOCore
 
 package struct OutgoingRequest: Sendable {
@@ -37,8 +38,8 @@ package struct OutgoingRequest: Sendable {
 
     /// Whether some statements of the request may have been committed even if the request fails.
     var mayCommitPartially: Bool {
-        guard let sql = self.sql, SQLScanner(sql).hasSeveralStatements else { return false }
-        return !self.isInTransaction || SQLScanner.mayCommit(sql)
+        guard let sql = self.sql, SQLText.hasSeveralStatements(sql) else { return false }
+        return !self.isInTransaction || SQLText.mayCommit(sql)
     }
 
     var isResult: Bool { self.responseKind == .rows }

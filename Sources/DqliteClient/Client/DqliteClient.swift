@@ -137,7 +137,7 @@ public final class DqliteClient: DqliteQueryable {
             }
         }
         let consistency = options.readConsistency ?? self.readConsistency
-        if !options.includesDeclaredTypes, let result = self.read(query, consistency) {
+        if !options.includesDeclaredTypes, let result = self.read(query, options, consistency) {
             await self.yieldIfNeeded()
             return result
         }
@@ -198,15 +198,17 @@ public final class DqliteClient: DqliteQueryable {
 
     /// Runs a short read if the node in this process can. Returns `nil` if the read has to run as a request, which
     /// reports all errors.
-    private func read(_ query: DqliteQuery, _ consistency: DqliteCallOptions.ReadConsistency?) -> DqliteRowSequence? {
+    private func read(
+        _ query: DqliteQuery, _ options: DqliteCallOptions, _ consistency: DqliteCallOptions.ReadConsistency?
+    ) -> DqliteRowSequence? {
         guard self.dialer.hasLocalNode, query.bindings.problem == nil, self.problem == nil, !Task.isCancelled,
             OpenTransaction.current.isEmpty
         else { return nil }
         let rows =
             if let consistency, let freshness = self.dialer.floor.freshness(for: consistency, isLocal: true) {
-                self.readers.current?.read(query, in: self.namedDatabase, freshness: freshness)
+                self.readers.current?.read(query, options, in: self.namedDatabase, freshness: freshness)
             } else {
-                self.board.currentLeader?.read(query, in: self.namedDatabase)
+                self.board.currentLeader?.read(query, options, in: self.namedDatabase)
             }
         return rows.map { DqliteRowSequence($0) }
     }

@@ -114,9 +114,13 @@ final class MemberConnection: Sendable {
     /// Runs a short read on the calling thread, or returns `nil` if it has to run as a request.
     ///
     /// - Parameter database: The name of the database, or an empty string for the client's own.
-    func read(_ query: DqliteQuery, in database: String, freshness: ReadFreshness? = nil) -> RowMemory? {
+    func read(
+        _ query: DqliteQuery, _ options: DqliteCallOptions, in database: String, freshness: ReadFreshness? = nil
+    ) -> RowMemory? {
         // A request reports the error.
-        guard let query = try? query.withRightComparisons() ?? query else { return nil }
+        guard let query = try? query.withRightComparisons(options, self.first.configuration) ?? query else {
+            return nil
+        }
         return self.first.link.read(query, in: database, freshness: freshness)
     }
 

@@ -73,6 +73,9 @@ public struct DqliteCallOptions: Hashable, Sendable {
     /// Its result, or its error, reaches the caller only after everything that it has read is durable. Otherwise, the
     /// transaction fails as not committed, so use this with ``DqliteTransactionRetry/ifNotCommitted``.
     public var sharesCommits = false
+    /// Whether the SQL reaches the node as it is written, or `nil` for the connection's setting. See
+    /// ``DqliteConnectionConfiguration/sendsSQLUnchanged``.
+    public var sendsSQLUnchanged: Bool?
     var context = CallContext()
 
     /// These options for the parts of a call that is measured.
@@ -94,6 +97,13 @@ public struct DqliteCallOptions: Hashable, Sendable {
     public static var sharingCommits: DqliteCallOptions {
         var options = DqliteCallOptions()
         options.sharesCommits = true
+        return options
+    }
+
+    /// The default options with ``sendsSQLUnchanged``.
+    public static var sendingSQLUnchanged: DqliteCallOptions {
+        var options = DqliteCallOptions()
+        options.sendsSQLUnchanged = true
         return options
     }
 }

@@ -36,8 +36,8 @@ public final class DqliteConnection: DqliteQueryable {
     private let namesDatabase: Bool
     let transactionSlot = TransactionSlot()
     private let isClosed = Atomic(false)
-    /// Whether the connection sends heartbeats for as long as it exists, because its SQL may have begun a transaction.
-    let hasOwnHeartbeats = Atomic(false)
+    /// The heartbeats for a transaction that SQL has begun.
+    let ownHeartbeats = Mutex(SessionHeartbeats())
 
     init(
         link: ConnectionLink, sessionID: UInt64, opened: DatabaseResponse, address: DqliteAddress, database: String,
@@ -55,7 +55,7 @@ public final class DqliteConnection: DqliteQueryable {
         self.logger = logger
     }
 
-    deinit { if self.hasOwnHeartbeats.load(ordering: .relaxed) { self.link.heartbeats.end() } }
+    deinit { if self.ownHeartbeats.withLock({ $0.isOn }) { self.link.heartbeats.end() } }
 
     /// Connects to a node and opens a database.
     ///
@@ -268,7 +268,7 @@ public final class DqliteConnection: DqliteQueryable {
             try self.checkOpen()
             return try await self.run(.query, query, in: transaction, options, file, line) {
                 () async throws(DqliteError) in
-                let (sql, parameters) = try query.protocolForm()
+                let (sql, parameters) = try query.protocolForm(options, self.configuration)
                 let message = QuerySQLRequest(
                     databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
                 return try await self.requester(inTransaction: transaction != nil).rows(
@@ -286,18 +286,19 @@ public final class DqliteConnection: DqliteQueryable {
         _ query: DqliteQuery, options: DqliteCallOptions, in transaction: TransactionState?, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
         do throws(DqliteError) {
-            return try await self.run(.execute, query, in: transaction, options, file, line) {
+            let response = try await self.run(.execute, query, in: transaction, options, file, line) {
                 () async throws(DqliteError) in
                 try await self.send(
                     query, options: options, inTransaction: transaction != nil, file: file, line: line)
             }
+            return DqliteExecuteResult(response)
         } catch {
             throw error.at(file: file, line: line, sql: query.sql)
         }
     }
 
     /// Runs `body`, which sends a statement, as part of the transaction if there is one.
-    func run<Value>(
+    func run<Value: StatementResult>(
         _ operation: Telemetry.Operation, _ query: DqliteQuery, in transaction: TransactionState?,
         _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: () async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {
@@ -307,26 +308,32 @@ public final class DqliteConnection: DqliteQueryable {
                 try await self.run(operation, query, in: transaction, options.measured, file, line, body)
             }
         }
-        guard let transaction else {
-            self.expectTransaction(in: query.sql)
-            return try await body()
+        try transaction?.begin(query)
+        let ticket = transaction == nil ? self.expectTransaction(in: query.sql) : nil
+        do throws(DqliteError) {
+            let value = try await body()
+            transaction?.ended(query, value.end)
+            if let ticket { self.endStatement(ticket, value.end) }
+            return value
+        } catch {
+            transaction?.ended(query, error.end, error)
+            if let ticket { self.endStatement(ticket, error.end) }
+            throw error.within(transaction)
         }
-        return try await transaction.run(query, body)
     }
 
     /// Sends a statement without checking whether a transaction is open.
     func send(
         _ query: DqliteQuery, options: DqliteCallOptions, inTransaction: Bool = false,
         ignoringCancellation: Bool = false, file: String, line: Int
-    ) async throws(DqliteError) -> DqliteExecuteResult {
+    ) async throws(DqliteError) -> ResultResponse {
         do throws(DqliteError) {
             try self.checkOpen()
-            let (sql, parameters) = try query.protocolForm()
+            let (sql, parameters) = try query.protocolForm(options, self.configuration)
             let message = ExecSQLRequest(
                 databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
-            let response = try await self.requester(inTransaction: inTransaction).call(
+            return try await self.requester(inTransaction: inTransaction).call(
                 message, options: options, sql: query.sql, ignoringCancellation: ignoringCancellation)
-            return DqliteExecuteResult(response)
         } catch {
             throw error.at(file: file, line: line, sql: query.sql)
         }
@@ -358,7 +365,7 @@ public final class DqliteConnection: DqliteQueryable {
         do throws(DqliteError) {
             for query in queries {
                 try self.checkOpen()
-                let (sql, parameters) = try query.protocolForm()
+                let (sql, parameters) = try query.protocolForm(options, self.configuration)
                 let message = ExecSQLRequest(
                     databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
                 try transaction.begin(query)
@@ -366,7 +373,7 @@ public final class DqliteConnection: DqliteQueryable {
                     let requester = self.requester(inTransaction: true)
                     pending.append((query, try requester.send(message, options: options, sql: query.sql)))
                 } catch {
-                    transaction.ended(query)
+                    transaction.ended(query, nil)
                     throw error
                 }
             }
@@ -375,10 +382,11 @@ public final class DqliteConnection: DqliteQueryable {
         }
         for (query, response) in pending {
             do throws(DqliteError) {
-                results.append(DqliteExecuteResult(try await response.value(ignoringCancellation: false)))
-                transaction.ended(query)
+                let result = try await response.value(ignoringCancellation: false)
+                results.append(DqliteExecuteResult(result))
+                transaction.ended(query, result.end)
             } catch {
-                transaction.ended(query, error)
+                transaction.ended(query, error.end, error)
                 failure = failure ?? error.within(transaction).at(file: file, line: line, sql: query.sql)
             }
         }
@@ -395,7 +403,7 @@ public final class DqliteConnection: DqliteQueryable {
         return Requester(
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
             inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
-            mayBeInTransaction: self.hasOwnHeartbeats.load(ordering: .relaxed),
+            mayBeInTransaction: self.sessionID != 0 && self.ownHeartbeats.withLock { $0.isOn },
             acceptsEarlyResponses: inTransaction && self.transactionSlot.current?.sharesCommits == true,
             database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.has(.localReads),
             knowsResolve: self.opened.has(.resolve))
@@ -409,6 +417,17 @@ public final class DqliteConnection: DqliteQueryable {
         }
     }
 }
+
+/// The result of a statement that has succeeded.
+protocol StatementResult {
+    /// What the node says that the statement has done, or `nil` if it has not said that.
+    var end: StatementEnd? { get }
+}
+
+extension ResultResponse: StatementResult {}
+extension DqliteRowSequence: StatementResult {}
+/// A batch cannot begin or commit a transaction of its session.
+extension [DqliteRow]: StatementResult { var end: StatementEnd? { nil } }
 
 extension DqliteExecuteResult {
     init(_ response: ResultResponse) {

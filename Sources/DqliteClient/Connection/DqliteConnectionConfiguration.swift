@@ -26,6 +26,9 @@ public struct DqliteConnectionConfiguration: Hashable, Sendable {
     /// ``DqliteCallOptions/ReadConsistency/stale(maximumLag:)``, every node of the cluster opens databases and runs
     /// reads. Otherwise, only the leader does.
     public var readConsistency: DqliteCallOptions.ReadConsistency?
+    /// Whether SQL reaches the node as it is written. Otherwise, the client adapts each comparison with a `Decimal`, a
+    /// date, or a `UUID`, which can keep SQLite from using an index. ``DqliteCallOptions`` can override this setting.
+    public var sendsSQLUnchanged = false
     /// The largest number of bytes of a result that the client buffers until the program reads them.
     public var resultWindow = 256 * 1024
     /// The size in bytes of the largest row that the client accepts. It may exceed ``resultWindow``. With the protobuf

@@ -55,7 +55,7 @@ public final class DqlitePreparedStatement: Sendable {
             let message = QueryRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
             let transaction = self.transaction ?? self.connection.transactionSlot.current
-            if let query = try self.unprepared(bindings) {
+            if let query = try self.unprepared(bindings, options) {
                 return try await self.connection.query(query, options: options, in: transaction, file: file, line: line)
             }
             return try await self.connection.run(
@@ -99,18 +99,17 @@ public final class DqlitePreparedStatement: Sendable {
             let message = ExecRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
             let transaction = self.transaction ?? self.connection.transactionSlot.current
-            if let query = try self.unprepared(bindings) {
+            if let query = try self.unprepared(bindings, options) {
                 return try await self.connection.execute(
                     query, options: options, in: transaction, file: file, line: line)
             }
-            return try await self.connection.run(
+            let response = try await self.connection.run(
                 .execute, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
             ) {
                 () async throws(DqliteError) in
-                let response = try await self.connection.requester(inTransaction: transaction != nil).call(
-                    message, options: options)
-                return DqliteExecuteResult(response)
+                try await self.connection.requester(inTransaction: transaction != nil).call(message, options: options)
             }
+            return DqliteExecuteResult(response)
         } catch {
             throw error.at(file: file, line: line, sql: self.sql)
         }
@@ -134,9 +133,11 @@ public final class DqlitePreparedStatement: Sendable {
     }
 
     /// Returns the query to run instead of this statement if its comparisons would be wrong for these values.
-    private func unprepared(_ bindings: DqliteBindings) throws(DqliteError) -> DqliteQuery? {
+    private func unprepared(_ bindings: DqliteBindings, _ options: DqliteCallOptions) throws(DqliteError)
+        -> DqliteQuery?
+    {
         let query = DqliteQuery(unsafeSQL: self.sql, bindings: bindings)
-        return try query.withRightComparisons() == nil ? nil : query
+        return try query.withRightComparisons(options, self.connection.configuration) == nil ? nil : query
     }
 
     private func check(_ bindings: DqliteBindings) throws(DqliteError) -> [Value] {

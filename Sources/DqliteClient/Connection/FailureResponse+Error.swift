@@ -28,6 +28,7 @@ extension DqliteError {
             code, outcome: outcome, reason: failure.isSafeToLog ? failure.message : nil, message: failure.message,
             server: ServerInfo(extendedResultCode: failure.code, message: failure.message),
             leaderHint: DqliteAddress(failure.leaderAddress))
+        if let end = failure.end { self = self.with(end: end) }
         if failure.unknownRequest { self = self.with(cause: .unknownRequest) }
         if failure.failedStatement > 0 { self = self.with(failedStatement: Int(clamping: failure.failedStatement - 1)) }
     }

@@ -1,5 +1,6 @@
 import DqliteFraming
 import DqliteProtocol
+import DqliteSQL
 import DqliteWire
 import NIOCore
 import Synchronization
@@ -156,8 +157,8 @@ struct Requester: Sendable {
     ) async throws(DqliteError) -> DqliteRowSequence where Message.Response == RowsResponse {
         try await self.check(message)
         // Old versions of C dqlite do not commit a write that returns rows, and crash at the next write.
-        if self.link.encoding == .dqlite, SQLScanner.contains("RETURNING", in: origin.sql),
-            !SQLScanner.onlyReads(origin.sql), try await !self.nodeReadsRevisions()
+        if self.link.encoding == .dqlite, SQLText.contains("RETURNING", in: origin.sql),
+            !SQLText.onlyReads(origin.sql), try await !self.nodeReadsRevisions()
         {
             throw DqliteError(.invalidQuery, reason: "this version of C dqlite does not support RETURNING")
         }
@@ -173,7 +174,8 @@ struct Requester: Sendable {
         try await rows.begin()
         await self.link.yieldIfNeeded()
         let columns = rows.columns ?? DqliteColumns(names: [])
-        return DqliteRowSequence(columns: columns, source: RowSource(rows))
+        let end = rows.end
+        return DqliteRowSequence(columns: columns, source: RowSource(rows), end: end)
     }
 
     /// Sends a DumpRequest, and calls `body` with each part of each file.
@@ -255,6 +257,7 @@ struct Requester: Sendable {
             request.anyBody = message.anyBody
             if Message.needsDatabase { request.database = self.database }
             request.wantsDeclaredTypes = options.includesDeclaredTypes
+            request.wantsEnd = Message.needsDatabase && (self.inTransaction || self.mayBeInTransaction)
             request.acceptsEarlyResponse =
                 self.acceptsEarlyResponses || (options.context.beginsTransaction && options.sharesCommits)
             options.context.write?.mark(&request)
@@ -342,8 +345,10 @@ extension ReceivedResponse {
 
 extension DqliteQuery {
     /// Returns the SQL and the values as they are sent to the node. Throws an error if the statement cannot be sent.
-    func protocolForm() throws(DqliteError) -> (sql: String, parameters: [Value]) {
-        let query = try self.withRightComparisons() ?? self
+    func protocolForm(
+        _ options: DqliteCallOptions, _ configuration: DqliteConnectionConfiguration
+    ) throws(DqliteError) -> (sql: String, parameters: [Value]) {
+        let query = try self.withRightComparisons(options, configuration) ?? self
         return (query.sql, try query.bindings.protocolValues())
     }
 }

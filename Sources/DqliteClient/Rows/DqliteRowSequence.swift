@@ -1,3 +1,5 @@
+import DqliteProtocol
+
 // Swift 6.3 crashes when it inlines some of the asynchronous functions of this file into those of a program.
 
 /// The rows of a result, streamed in order.
@@ -25,9 +27,11 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
     /// The columns of the result.
     public let columns: DqliteColumns
     private let source: Source
+    /// What the node says about a statement without columns, such as COMMIT.
+    private(set) var end: StatementEnd?
 
-    init(columns: DqliteColumns, source: RowSource) {
-        self.columns = columns
+    init(columns: DqliteColumns, source: RowSource, end: StatementEnd? = nil) {
+        (self.columns, self.end) = (columns, end)
         self.source = .stream(source)
     }
 

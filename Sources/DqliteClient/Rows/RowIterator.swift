@@ -1,5 +1,8 @@
+import DqliteFraming
 import DqliteProtocol
+import DqliteSQL
 import DqliteWire
+import NIOCore
 import Synchronization
 
 /// Holds the iterator of a row sequence until the program takes it. If the program never takes it, the query is
@@ -69,9 +72,15 @@ final class RowIterator {
 
     var columns: DqliteColumns? { self.reader.columns }
 
+    /// What the node says about a statement without columns. Use this directly after ``begin()``.
+    var end: StatementEnd? {
+        guard self.reader.encoding == .protobuf, self.columns?.count ?? 0 == 0 else { return nil }
+        return try? self.current?.body.protobufMessage(RowsResponse.self).end
+    }
+
     /// The outcome to report if an error occurs after the first rows have arrived.
     var outcome: DqliteError.Outcome {
-        guard let origin = self.origin, !(origin.isReadOnly ?? SQLScanner.onlyReads(origin.sql)) else {
+        guard let origin = self.origin, !(origin.isReadOnly ?? SQLText.onlyReads(origin.sql)) else {
             return .notCommitted
         }
         // With the protobuf encoding, nodes send the rows of a write only after committing it.

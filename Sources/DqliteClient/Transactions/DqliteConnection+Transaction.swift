@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteSQL
 import Logging
 import NIOCore
 import Synchronization
@@ -137,14 +138,26 @@ extension DqliteConnection {
         return milliseconds > 0 ? .milliseconds(max(10, milliseconds)) : nil
     }
 
-    /// Starts heartbeats if a statement may begin a transaction. Responses do not say when that ends, so they continue.
-    func expectTransaction(in sql: String) {
-        guard self.sessionID != 0, !self.hasOwnHeartbeats.load(ordering: .relaxed),
-            let interval = self.heartbeatInterval,
-            SQLScanner.contains("BEGIN", in: sql) || SQLScanner.contains("SAVEPOINT", in: sql),
-            !self.hasOwnHeartbeats.exchange(true, ordering: .relaxed)
-        else { return }
-        self.link.heartbeats.begin(every: interval)
+    /// Starts heartbeats if a statement may begin a transaction. Returns a ticket for ``endStatement(_:_:)`` if the
+    /// session sends heartbeats.
+    func expectTransaction(in sql: String) -> Int? {
+        guard self.sessionID != 0, let interval = self.heartbeatInterval else { return nil }
+        return self.ownHeartbeats.withLock { state in
+            if !state.isOn, SQLText.mayBegin(sql) {
+                state.isOn = true
+                self.link.heartbeats.begin(every: interval)
+            }
+            return state.isOn ? state.beginStatement() : nil
+        }
+    }
+
+    /// Ends these heartbeats if the node says that the session has no transaction. Older nodes never do.
+    func endStatement(_ ticket: Int, _ end: StatementEnd?) {
+        self.ownHeartbeats.withLock { state in
+            guard state.endStatement(ticket), end?.inTransaction == false else { return }
+            state.isOn = false
+            self.link.heartbeats.end()
+        }
     }
 
     /// Returns the error to throw after the closure of a transaction has thrown `error`.

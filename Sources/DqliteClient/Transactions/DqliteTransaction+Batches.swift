@@ -34,6 +34,24 @@ extension DqliteTransaction {
         into table: String, columns: [String], rows: some Collection<(repeat each Value)>,
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
+        try await self.insert(rows, into: table, columns, options, file, line) { bindings, row in
+            for value in repeat each row { bindings.append(value) }
+        }
+    }
+
+    /// Inserts any number of rows with a single column.
+    public func insert(
+        into table: String, columns: [String], rows: some Collection<some DqliteEncodable>,
+        options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) {
+        try await self.insert(rows, into: table, columns, options, file, line) { $0.append($1) }
+    }
+
+    private func insert<Rows: Collection>(
+        _ rows: Rows, into table: String, _ columns: [String], _ options: DqliteCallOptions, _ file: String,
+        _ line: Int,
+        bind: (inout DqliteBindings, Rows.Element) -> Void
+    ) async throws(DqliteError) {
         func quoted(_ name: String) -> String { "\"" + name.replacing("\"", with: "\"\"") + "\"" }
         let head = "INSERT INTO \(quoted(table)) (\(columns.map(quoted).joined(separator: ", "))) "
         let group = "(" + Array(repeating: "?", count: columns.count).joined(separator: ", ") + ")"
@@ -50,9 +68,7 @@ extension DqliteTransaction {
         var rest = rows[...]
         while !rest.isEmpty {
             var query = DqliteQuery(unsafeSQL: head)
-            query.append(rows: rest.prefix(size), group, ifEmpty: "") { bindings, row in
-                for value in repeat each row { bindings.append(value) }
-            }
+            query.append(rows: rest.prefix(size), group, ifEmpty: "", bind: bind)
             queries.append(query)
             rest = rest.dropFirst(size)
             // Send some statements before building the next ones, so that not all rows are in memory twice.

@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteSQL
 import Synchronization
 
 /// Tracks whether a transaction is still open on the node. After it ends, further statements must not be sent, because
@@ -9,8 +10,8 @@ final class TransactionState: Sendable {
         var failure: DqliteError?
         /// Whether the transaction's closure has returned.
         var hasFinished = false
-        /// The number of statements in flight.
-        var running = 0
+        /// The statements in flight.
+        var running: [DqliteQuery] = []
         /// Whether part of the transaction may be committed although the node has not confirmed the client's COMMIT.
         var isInDoubt = false
         /// Whether the latest statement began while another one was in flight. Their tasks can resume in any order.
@@ -37,10 +38,10 @@ final class TransactionState: Sendable {
     }
 
     /// Whether part of the transaction may be committed although the node has not confirmed the client's COMMIT.
-    var isInDoubt: Bool { self.state.withLock { $0.isInDoubt } }
+    var isInDoubt: Bool { self.state.withLock { $0.isInDoubt || $0.running.contains(where: \.mayCommit) } }
 
     /// The number of statements in flight.
-    var runningCount: Int { self.state.withLock { $0.running } }
+    var runningCount: Int { self.state.withLock { $0.running.count } }
 
     /// Whether the transaction's closure has returned.
     var hasFinished: Bool { self.state.withLock { $0.hasFinished } }
@@ -60,12 +61,10 @@ final class TransactionState: Sendable {
 
     /// Throws if the transaction has ended. Otherwise, records that the statement is in flight.
     func begin(_ query: DqliteQuery) throws(DqliteError) {
-        let commits = query.isReadOnly == nil && SQLScanner.mayCommit(query.sql)
         let rejection = self.state.withLock { state -> DqliteError? in
             if let rejection = self.rejection(state) { return rejection }
-            state.hasOverlapped = state.running > 0
-            state.running += 1
-            if commits { state.isInDoubt = true }
+            state.hasOverlapped = !state.running.isEmpty
+            state.running.append(DqliteQuery(unsafeSQL: query.sql, isReadOnly: query.isReadOnly))
             return nil
         }
         if let rejection { throw rejection.within(self) }
@@ -91,24 +90,15 @@ final class TransactionState: Sendable {
         }
     }
 
-    /// Runs a statement in the transaction. If the statement fails, checks whether this ended the transaction.
-    func run<Value>(
-        _ query: DqliteQuery, _ body: () async throws(DqliteError) -> Value
-    ) async throws(DqliteError) -> Value {
-        try self.begin(query)
-        do throws(DqliteError) {
-            let value = try await body()
-            self.ended(query)
-            return value
-        } catch {
-            self.ended(query, error)
-            throw error.within(self)
-        }
-    }
-
     /// Records the end of a statement. If the statement failed, checks whether this ended the transaction.
-    func ended(_ query: DqliteQuery, _ error: DqliteError? = nil) {
-        self.state.withLock { $0.running -= 1 }
+    ///
+    /// - Parameter end: What the node says about the statement. Without it, only the SQL can tell.
+    func ended(_ query: DqliteQuery, _ end: StatementEnd?, _ error: DqliteError? = nil) {
+        let hasCommitted = end?.hasCommitted ?? query.mayCommit
+        self.state.withLock { state in
+            if let index = state.running.firstIndex(where: { $0.sql == query.sql }) { state.running.remove(at: index) }
+            if hasCommitted { state.isInDoubt = true }
+        }
         if let error { self.failed(error, sql: query.sql) }
     }
 
@@ -122,7 +112,7 @@ final class TransactionState: Sendable {
     /// statement.
     func abandoned(_ sql: String) {
         // SQLite rolls back the transaction if it interrupts a write. Only writes with RETURNING return rows.
-        guard self.encoding == .dqlite, SQLScanner.contains("RETURNING", in: sql) else { return }
+        guard self.encoding == .dqlite, SQLText.contains("RETURNING", in: sql) else { return }
         self.end(
             DqliteError(
                 .cancelled, outcome: .unknown, reason: "the rows of a RETURNING statement were not read completely"))
@@ -134,7 +124,7 @@ final class TransactionState: Sendable {
             if state.failure == nil { state.failure = error }
             // The dqlite encoding cannot mark a request as part of a transaction. If the transaction has ended, the
             // node commits statements in flight separately.
-            if self.encoding == .dqlite, state.running > 0 || state.hasOverlapped { state.isInDoubt = true }
+            if self.encoding == .dqlite, !state.running.isEmpty || state.hasOverlapped { state.isInDoubt = true }
         }
     }
 
@@ -158,7 +148,9 @@ final class TransactionState: Sendable {
 
     /// Returns `true` if the error ended the transaction, or may have ended it.
     private func ends(_ error: DqliteError, sql: String) -> Bool {
-        if error.server?.extendedResultCode == FailureCode.abortRollback { return true }
+        if error.server?.extendedResultCode == FailureCode.abortRollback || error.end?.inTransaction == false {
+            return true
+        }
         // With the protobuf encoding, the node rejects later statements of an ended transaction, so the client does not
         // have to infer the end from other errors.
         guard self.encoding == .dqlite else { return false }
@@ -171,10 +163,14 @@ final class TransactionState: Sendable {
         case FailureCode.full, FailureCode.inputOutput, FailureCode.outOfMemory, FailureCode.corrupt,
             FailureCode.interrupted, FailureCode.abort:
             return true
-        case FailureCode.constraint: return SQLScanner.contains("ROLLBACK", in: sql)
+        case FailureCode.constraint: return SQLText.contains("ROLLBACK", in: sql)
         default: return false
         }
     }
+}
+
+extension DqliteQuery {
+    fileprivate var mayCommit: Bool { self.isReadOnly == nil && SQLText.mayCommit(self.sql) }
 }
 
 /// Holds the open transaction of a connection, which has at most one.

@@ -23,13 +23,13 @@ public struct DqliteJSON<Value: Codable & Sendable>: DqliteDecodable, DqliteEnco
     /// Encodes the value as TEXT. The statement fails if JSON cannot represent the value, such as an infinite number.
     public func encode(into bindings: inout DqliteBindings) {
         bindings.appendJSON(self.value)
-        if let elements = self.value as? any Collection, let stored = Self.storedForms(of: elements) {
-            bindings.noteLast(as: .array(stored))
+        if let elements = self.value as? any Collection, let array = Self.storedForms(of: elements) {
+            bindings.noteLast(as: array)
         }
     }
 
     /// Returns a JSON array with the stored forms of the elements, or `nil` if these are the same as in JSON.
-    private static func storedForms(of collection: some Collection) -> String? {
+    private static func storedForms(of collection: some Collection) -> TypedText? {
         var (elements, array) = (DqliteBindings(), DqliteBindings())
         for element in collection {
             guard let element = element as? any DqliteEncodable else { return nil }
@@ -37,8 +37,8 @@ public struct DqliteJSON<Value: Codable & Sendable>: DqliteDecodable, DqliteEnco
             if elements.types.isEmpty, elements.values.last != DqliteValue.null { return nil }
         }
         array.appendArray(of: elements)
-        guard !elements.types.isEmpty, case .text(let text)? = array.values.first else { return nil }
-        return text
+        guard let first = elements.types.first, case .text(let text)? = array.values.first else { return nil }
+        return .array(text, first: first.type)
     }
 
     /// Decodes JSON text, which may be stored as TEXT or as a BLOB.

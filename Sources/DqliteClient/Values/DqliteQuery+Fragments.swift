@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteSQL
 
 extension DqliteQuery {
     /// Appends a space and a fragment with its parameters.
@@ -15,13 +16,15 @@ extension DqliteQuery {
         result.hasWritingFragment = self.isReadOnly == false
         if !self.sql.isEmpty { result.appendLiteral(result.scanner.isInLineComment ? "\n" : " ") }
         result.appendInterpolation(fragment)
+        let isUnchanged = self.sendsSQLUnchanged
         self = DqliteQuery(stringInterpolation: result)
+        self.sendsSQLUnchanged = isUnchanged
     }
 
     /// Prevents the client from repeating the query, even if its SQL looks like a read.
     mutating func markAsWriting() {
         // `isReadOnly` must be `nil` for a statement that ends a transaction.
-        if !SQLScanner.mayCommit(self.sql) { self.isReadOnly = false }
+        if !SQLText.mayCommit(self.sql) { self.isReadOnly = false }
     }
 }
 
@@ -49,7 +52,7 @@ extension DqliteQuery.StringInterpolation {
     public mutating func appendInterpolation(_ fragment: DqliteQuery) {
         if self.scanner.isInText { self.bindings.note("a fragment is inside quotes or a comment; remove the quotes") }
         self.bindings.append(contentsOf: fragment.bindings, from: "a fragment")
-        let parameters = SQLScanner.tokens(of: fragment.sql).filter { "?:@$".utf8.contains($0.utf8.first!) }
+        let parameters = SQLText.parameters(in: fragment.sql)
         if parameters.contains(where: { $0 != "?" }) {
             self.bindings.note("a fragment has a numbered or named parameter; interpolate the value, or use a plain ?")
         } else if parameters.count != fragment.bindings.count {
@@ -57,7 +60,7 @@ extension DqliteQuery.StringInterpolation {
         }
         // Two fragments must not combine into the start of a comment, as in `5 -` and `-1`.
         if let last = self.sql.utf8.last, let first = fragment.sql.utf8.first,
-            SQLScanner(String(decoding: [last, first], as: UTF8.self)).isInComment
+            SQLCursor(after: String(decoding: [last, first], as: UTF8.self)).isInComment
         {
             self.appendLiteral(" ")
         }

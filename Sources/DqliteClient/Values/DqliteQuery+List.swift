@@ -1,3 +1,5 @@
+import DqliteSQL
+
 extension DqliteQuery {
     /// Appends a list of values between the parentheses of the operator IN, where it behaves like `?, ?, …`.
     ///
@@ -81,7 +83,7 @@ enum ListPosition {
     fileprivate static let valuesTable = "(SELECT +column1 AS value FROM (VALUES "
 
     init(after sql: String) {
-        let tokens = SQLScanner.tokens(of: sql)
+        let tokens = SQLText.words(of: sql)
         // For each open parenthesis, whether it contains the values of IN, as opposed to a subquery or an expression.
         var containsValues: [Bool] = []
         for (index, token) in tokens.enumerated() {

@@ -1,3 +1,5 @@
+import DqliteSQL
+
 extension DqliteQuery {
     /// Appends `VALUES` with a group of values for each row, for an INSERT of many rows.
     ///
@@ -12,15 +14,23 @@ extension DqliteQuery {
     ///   - rows: The rows. SQLite limits the number of parameters of a statement, by default to 32,766.
     ///   - group: The SQL of each row, with a `?` for each value.
     ///   - replacement: The SQL to append if there are no rows, because `VALUES` needs at least one.
-    ///   - bind: Appends the values of a row to the bindings.
+    ///   - bind: Appends the values of a row to the bindings. With another number than that of the `?`, the statement
+    ///     fails.
     public mutating func append<Rows: Sequence>(
         rows: Rows, _ group: String, ifEmpty replacement: String, bind: (inout DqliteBindings, Rows.Element) -> Void
     ) {
         var isEmpty = true
+        let placeholders = SQLText.parameters(in: group)
+        // A name or a number can stand for a value that the statement has already.
+        let (least, most) = (placeholders.count { $0 == "?" }, placeholders.count)
         for row in rows {
             self.sql += isEmpty ? "VALUES " : ", "
             self.sql += group
+            let before = self.bindings.count
             bind(&self.bindings, row)
+            if case let count = self.bindings.count - before, count < least || count > most {
+                self.bindings.note("a row has \(count) values for \(most) columns or placeholders")
+            }
             isEmpty = false
         }
         if isEmpty { self.sql += replacement }
@@ -38,10 +48,19 @@ extension DqliteQuery.StringInterpolation {
         var count = 0
         for _ in repeat (each Value).self { count += 1 }
         func list(_ value: String) -> String { Array(repeating: value, count: count).joined(separator: ", ") }
+        if count == 0 { self.bindings.note("a row has no values") }
         var query = DqliteQuery(unsafeSQL: "", bindings: self.bindings)
         query.append(rows: rows, "(\(list("?")))", ifEmpty: "SELECT \(list("NULL")) WHERE 0") { bindings, row in
             for value in repeat each row { bindings.append(value) }
         }
+        self.bindings = query.bindings
+        self.appendLiteral(query.sql)
+    }
+
+    /// Appends `VALUES` with one parameter for each row, for an INSERT of a single column.
+    public mutating func appendInterpolation(rows: some Sequence<some DqliteEncodable>) {
+        var query = DqliteQuery(unsafeSQL: "", bindings: self.bindings)
+        query.append(rows: rows, "(?)", ifEmpty: "SELECT NULL WHERE 0") { $0.append($1) }
         self.bindings = query.bindings
         self.appendLiteral(query.sql)
     }

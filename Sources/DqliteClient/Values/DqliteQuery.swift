@@ -1,3 +1,5 @@
+import DqliteSQL
+
 /// SQL with the values of its parameters.
 ///
 /// In a string literal, every interpolated value becomes a parameter and never part of the SQL, so a value cannot
@@ -21,11 +23,14 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
     /// ``DqliteClient`` runs such a statement again if its response is lost, so a wrong `true` can repeat a write.
     /// Leave this `nil` for statements that begin or end a transaction.
     public var isReadOnly: Bool?
+    /// Whether no client adapts the comparisons of this query. Generated functions set this, because their build has
+    /// done so. For other SQL, see ``DqliteCallOptions/sendsSQLUnchanged``.
+    public var sendsSQLUnchanged = false
 
     /// Creates a query from a string that is not a literal.
     ///
     /// - Parameters:
-    ///   - sql: The SQL, which is sent unchanged. Never include untrusted text.
+    ///   - sql: The SQL. Never include untrusted text.
     ///   - bindings: The values of the parameters.
     ///   - isReadOnly: Whether the SQL is a single statement that only reads, or `nil` if you do not know. See
     ///     ``isReadOnly``.
@@ -36,7 +41,7 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
     }
 
     /// Whether it is certain that the SQL only reads.
-    var onlyReads: Bool { self.isReadOnly ?? SQLScanner.onlyReads(self.sql) }
+    var onlyReads: Bool { self.isReadOnly ?? SQLText.onlyReads(self.sql) }
 
     public init(stringLiteral value: String) { self.init(unsafeSQL: value) }
 
@@ -53,7 +58,7 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
         var hasWritingFragment = false
         /// Whether the SQL ends with a list that must be alone in its parentheses.
         var endsWithList = false
-        private(set) var scanner = SQLScanner()
+        private(set) var scanner = SQLCursor()
 
         public init(literalCapacity: Int, interpolationCount: Int) {
             self.sql.reserveCapacity(literalCapacity + interpolationCount)
@@ -65,13 +70,13 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
                 self.endsWithList = false
             }
             self.sql.append(literal)
-            self.scanner.scan(literal)
+            self.scanner.advance(in: &self.sql)
         }
 
         mutating func appendParameter() {
             self.checkPlaceOfParameter()
             self.sql.append("?")
-            self.scanner.scan(UInt8(ascii: "?"))
+            self.scanner.advance(in: &self.sql)
         }
 
         mutating func checkPlaceOfParameter() {

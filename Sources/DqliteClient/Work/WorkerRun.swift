@@ -1,3 +1,4 @@
+import DqliteSQL
 import Logging
 import NIOCore
 import Synchronization
@@ -192,7 +193,7 @@ package final class WorkerRun: Sendable {
     /// Only a DELETE shows that a row is done. Another write may have claimed work that is still to come.
     func stopIfRowIsDone(by query: DqliteQuery, _ file: String, _ line: Int) async throws(DqliteError) {
         guard case .finishing(let rowsEnd) = self.phase, self.client.now >= rowsEnd || Task.isCancelled,
-            SQLScanner.tokens(of: query.sql).first == "delete"
+            SQLText.words(of: query.sql).first == "delete"
         else { return }
         let task = ReaderTask.current
         let isLoop = self.change { state in

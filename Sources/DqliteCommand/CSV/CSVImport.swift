@@ -11,7 +11,8 @@ struct CSVImport {
     private var separator: UInt8?
     private var encoding: TextDecoder.Encoding?
     private var rowsToSkip = 0
-    private var mayHaveHeader = true
+    /// Whether the first row is a header, if the user has said so.
+    private var hasHeader: Bool?
     /// The text that stands for NULL, unless it is in quotes.
     private var null: String?
 
@@ -19,13 +20,14 @@ struct CSVImport {
     init(arguments: [String], separator: UInt8?) throws(ScriptFailure) {
         var (rest, names) = (arguments[...], [String]())
         var (separator, encoding, null) = (separator, TextDecoder.Encoding?.none, String?.none)
-        var (rowsToSkip, mayHaveHeader) = (0, true)
+        var (rowsToSkip, hasHeader) = (0, Bool?.none)
         while let word = rest.popFirst() {
             // sqlite3 accepts options with one dash too.
             switch word.hasPrefix("-") ? String(word.drop { $0 == "-" }) : nil {
             case nil: names.append(word)
             case "csv", "v": break
-            case "no-header": mayHaveHeader = false
+            case "header": hasHeader = true
+            case "no-header": hasHeader = false
             case "separator": separator = try ShellCommand.separator(rest.popFirst())
             case "null" where !rest.isEmpty: null = rest.popFirst()
             case "skip":
@@ -43,20 +45,21 @@ struct CSVImport {
         }
         guard names.count == 2 else { throw ScriptFailure(Self.usage) }
         (self.path, self.table, self.separator, self.encoding) = (names[0], names[1], separator, encoding)
-        (self.rowsToSkip, self.mayHaveHeader, self.null) = (rowsToSkip, mayHaveHeader, null)
+        (self.rowsToSkip, self.hasHeader, self.null) = (rowsToSkip, hasHeader, null)
     }
 
-    /// Imports all rows or none, and returns their number.
-    func run(in session: ShellSession) async throws(ScriptFailure) -> Int {
+    /// Imports all rows or none, and reports how it has read the file.
+    func run(in session: ShellSession) async throws(ScriptFailure) {
         do throws(ScriptFailure) {
             // A pipe can take long for its first rows, and other writers need not wait for that.
             var file = try await CSVFile(
                 path: self.path, separator: self.separator, encoding: self.encoding, skipping: self.rowsToSkip)
             let first = try await file.next()
             guard !first.isEmpty else { throw ScriptFailure("the file has no rows") }
-            var misfits = CSVMisfits()
+            var (misfits, header) = (CSVMisfits(), "no header")
             let count = try await session.atomically(writes: true) { () async throws(ScriptFailure) -> Int in
                 let layout = try await self.layout(for: first, in: session)
+                if layout.hasHeader { header = "header in line \(first[0].line)" }
                 try await self.allowLaterParents(in: session)
                 var (rows, count) = (Array(first.dropFirst(layout.hasHeader ? 1 : 0)), 0)
                 repeat {
@@ -73,7 +76,9 @@ struct CSVImport {
             if let warning = misfits.warning {
                 StandardStreams.report(Terminal.safe("Warning: \(self.path), \(warning)"))
             }
-            return count
+            let separator = CSVFile.name(of: file.separator)
+            StandardStreams.report(
+                Terminal.safe("\(count) \(count == 1 ? "row" : "rows") imported (\(header), separator \(separator))"))
         } catch var failure {
             failure.file = self.path
             if failure.isUndone || failure.cause == nil { failure.notes.append("no row was imported") }
@@ -88,9 +93,10 @@ struct CSVImport {
         )
         .map { CSVLayout.Column(name: $0[0], type: $0[1]) }
         guard columns.isEmpty else {
-            return try CSVLayout(columns: columns, firstRows: rows, mayHaveHeader: self.mayHaveHeader)
+            return try CSVLayout(
+                columns: columns, firstRows: rows, hasHeader: self.hasHeader, followsSkipped: self.rowsToSkip > 0)
         }
-        let layout = CSVLayout(newTableFor: rows[0], isHeader: self.mayHaveHeader)
+        let layout = CSVLayout(newTableFor: rows[0], isHeader: self.hasHeader ?? true)
         let definitions = layout.columns.map { SQLLiteral.name($0.name) + " TEXT" }.joined(separator: ", ")
         try await session.execute(
             DqliteQuery(unsafeSQL: "CREATE TABLE \(SQLLiteral.name(self.table)) (\(definitions))"),

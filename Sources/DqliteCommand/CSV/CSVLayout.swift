@@ -28,8 +28,10 @@ struct CSVLayout {
     }
 
     /// Takes the first row for a header if it has only names of columns, and for data if it has none.
-    init(columns: [Column], firstRows rows: [CSVRow], mayHaveHeader: Bool) throws(ScriptFailure) {
-        let names = mayHaveHeader ? rows[0].cells.prefix(rows[0].filledCount).map(Self.name) : []
+    ///
+    /// - Parameter followsSkipped: Whether the user has omitted rows, which may have included the header.
+    init(columns: [Column], firstRows rows: [CSVRow], hasHeader: Bool?, followsSkipped: Bool) throws(ScriptFailure) {
+        let names = hasHeader != false ? rows[0].cells.prefix(rows[0].filledCount).map(Self.name) : []
         let matches = names.map { name in
             columns.first { $0.name == name } ?? columns.first { $0.name.lowercased() == name.lowercased() }
         }
@@ -37,10 +39,16 @@ struct CSVLayout {
         self.hasHeader = !named.isEmpty
         self.columns = named.isEmpty ? columns : named
         var doubt: String?
-        if !named.isEmpty, let index = matches.firstIndex(where: { $0 == nil }) {
+        if !named.isEmpty || hasHeader == true, let index = matches.firstIndex(where: { $0 == nil }) {
             doubt = "the table has no column \(names[index].debugDescription)"
         } else if Set(named.map(\.name)).count < named.count {
             doubt = "it names a column twice"
+        } else if !named.isEmpty, hasHeader == nil, followsSkipped, named.count == columns.count,
+            !columns.contains(where: \.isNumeric)
+        {
+            throw ScriptFailure(
+                "the first row after --skip can be a header or data; add --header or --no-header",
+                at: "line \(rows[0].line)")
         } else if named.isEmpty, rows.count > 1 {
             let numeric = zip(columns, zip(names, rows[1].cells)).filter(\.0.isNumeric).map(\.1)
             if numeric.contains(where: { !$0.0.isEmpty && Self.isNumber($0.1.text) }),

@@ -11,9 +11,9 @@ struct CSVRow {
     /// The number of bytes in its cells.
     var size = 0
 
-    /// Whether the line is blank, or has only empty cells. A single `""` is a value.
+    /// Whether the line is blank, or has only separators. A cell in quotes is a value.
     var isEmpty: Bool {
-        guard self.cells.count == 1 else { return self.cells.allSatisfy(\.text.isEmpty) }
+        guard self.cells.count == 1 else { return self.cells.allSatisfy { $0.text.isEmpty && !$0.isQuoted } }
         // Programs for DOS end a file with Ctrl-Z.
         return !self.cells[0].isQuoted && self.cells[0].text.utf8.allSatisfy { $0.isSpace || $0 == 0x1a }
     }

@@ -1,4 +1,5 @@
 import DqliteClient
+import DqliteSQL
 
 /// The command `.dump`, which prints the SQL that creates one state of the database.
 struct DatabaseDump {
@@ -72,8 +73,7 @@ struct DatabaseDump {
 
     private static func definition(_ name: String, _ sql: String) -> String {
         if name == "sqlite_sequence" { return "DELETE FROM sqlite_sequence;" }
-        var scanner = SQLScanner()
-        for byte in sql.utf8 { scanner.scan(byte) }
+        let scanner = SQLCursor(after: sql)
         let end = scanner.isInLineComment ? "\n;" : scanner.isInComment ? "*/;" : ";"
         // The tables of a virtual table have such names, and may exist already.
         let start = "CREATE TABLE "

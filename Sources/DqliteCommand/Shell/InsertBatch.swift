@@ -1,12 +1,13 @@
 import DqliteClient
+import DqliteSQL
 
 /// Combines consecutive statements that insert constants, as in a dump, into statements with many rows. This saves
 /// the round trips, and most of the node's work for compiling and scheduling them.
 struct InsertBatch {
     private static let maximumSize = 64 << 10
     private static let maximumCount = 500
-    /// The words that can occur in constants. `sqlite3` writes blobs with X, and line breaks with the functions.
-    private static let constantWords: Set = ["NULL", "X", "REPLACE", "CHAR", "UNISTR"]
+    /// The words that can occur in constants. `sqlite3` writes line breaks with the functions.
+    private static let constantWords: [StaticString] = ["NULL", "REPLACE", "CHAR", "UNISTR"]
 
     private(set) var statements: [ScriptStatement] = []
     /// The combined SQL of all statements but the last.
@@ -28,8 +29,8 @@ struct InsertBatch {
         else { return false }
         let text = Array(statement.text.utf8)
         let continuesHead = !self.head.isEmpty && text.starts(with: self.head)
-        guard let length = continuesHead ? self.head.count : Self.headLength(of: text),
-            Self.areConstantRows(text[length...])
+        guard let length = continuesHead ? self.head.count : text.withUnsafeBytes(Self.headLength),
+            text[length...].withUnsafeBytes(Self.areConstantRows)
         else { return false }
         if let last = self.statements.last {
             self.combined.append(UInt8(ascii: self.continuesHead ? "," : ";"))
@@ -42,53 +43,33 @@ struct InsertBatch {
     }
 
     /// Returns the length of `INSERT INTO table (columns) VALUES`, or `nil` if the statement has another form.
-    private static func headLength(of text: [UInt8]) -> Int? {
-        var scanner = SQLScanner()
-        for index in text.indices {
-            scanner.scan(text[index])
-            guard !scanner.isInText, text[index] | 0x20 == UInt8(ascii: "s"), index >= 5,
-                ScriptStatement.keyword(of: text[(index - 5)...index]) == "VALUES",
-                text[(index + 1)...].first(where: { !$0.isSpace }) == UInt8(ascii: "(")
-            else { continue }
-            let head = String(decoding: text[...index], as: UTF8.self)
-            let words = SQLScanner.tokens(of: head)
-            // The name of a table can end with "values".
-            guard words.last == "values" else { continue }
+    private static func headLength(of sql: UnsafeRawBufferPointer) -> Int? {
+        for token in SQLTokens(sql) where token.kind == .word {
+            let word = token.text(in: sql).lowercased()
             // The node accepts a row for `sqlite_schema` only in the form that `sqlite3` writes.
-            let isSpecial = words.contains { $0 == "select" || $0 == "with" || $0.hasPrefix("sqlite_") }
-            return isSpecial ? nil : index + 1
+            if word == "select" || word == "with" || word.hasPrefix("sqlite_") { return nil }
+            if word == "values" { return token.range.upperBound }
         }
         return nil
     }
 
     /// Returns `true` if the text is a list of rows that cannot depend on the database, with nothing after it.
-    private static func areConstantRows(_ text: ArraySlice<UInt8>) -> Bool {
-        var (index, depth, last) = (text.startIndex, 0, UInt8(ascii: ","))
-        while index < text.endIndex {
-            let byte = text[index]
-            var end = index + 1
-            switch byte {
-            case _ where byte.isSpace: break
-            case UInt8(ascii: "(") where depth > 0 || last == UInt8(ascii: ","): depth += 1
-            case UInt8(ascii: ",") where last != byte: break
+    private static func areConstantRows(_ sql: UnsafeRawBufferPointer) -> Bool {
+        var (depth, last): (Int, Unicode.Scalar) = (0, ",")
+        for token in SQLTokens(sql, includingComments: true) {
+            let symbol =
+                token.kind == .symbol && token.range.count == 1 ? Unicode.Scalar(sql[token.range.lowerBound]) : " "
+            switch (token.kind, symbol) {
+            case (_, "(") where depth > 0 || last == ",": depth += 1
+            case (_, ",") where last != ",": break
             case _ where depth == 0: return false
-            case UInt8(ascii: ")"): depth -= 1
-            case UInt8(ascii: "'"):
-                guard let quote = text[end...].firstIndex(of: byte) else { return false }
-                end = quote + 1
-            case UInt8(ascii: "+"), UInt8(ascii: "."): break
-            case UInt8(ascii: "-") where last != byte: break
-            case _ where byte.isDigit:
-                while end < text.endIndex, text[end].isDigit || text[end].isLetter { end += 1 }
-            case _ where byte.isLetter:
-                let word = ScriptStatement.keyword(of: text[index...])
-                guard Self.constantWords.contains(word) else { return false }
-                end = index + word.utf8.count
+            case (_, ")"): depth -= 1
+            case (_, "+"), (_, "-"), (.string, _), (.blob, _), (.number, _): break
+            case _ where Self.constantWords.contains { token.isWord($0, in: sql) }: break
             default: return false
             }
-            if !byte.isSpace { last = byte }
-            index = end
+            last = symbol
         }
-        return depth == 0 && last == UInt8(ascii: ")")
+        return depth == 0 && last == ")"
     }
 }

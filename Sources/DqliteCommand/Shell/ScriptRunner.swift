@@ -1,5 +1,6 @@
 import DqliteClient
 import DqliteNode
+import DqliteSQL
 import NIOCore
 
 /// Runs the input of `dqlite sql` in one session, and prints the results.
@@ -186,7 +187,7 @@ actor ScriptRunner {
         let checks = ["integrity_check", "quick_check", "foreign_key_check"]
         // An open transaction may be about to create the database.
         if statement.keyword == "PRAGMA", !self.isInTransaction,
-            SQLScanner.tokens(of: statement.text).contains(where: checks.contains), await !self.databaseExists()
+            SQLText.words(of: statement.text).contains(where: checks.contains), await !self.databaseExists()
         {
             throw ScriptFailure(self.absence, at: statement.location)
         }
@@ -304,12 +305,7 @@ actor ScriptRunner {
         case .dump: try await DatabaseDump(arguments: arguments, formatter: self.formatter).run(in: self.session)
         case .import:
             let file = try CSVImport(arguments: arguments, separator: self.formatter.separator)
-            try await self.timed { () async throws(ScriptFailure) in
-                let count = try await file.run(in: self.session)
-                if self.formatter.isTerminal {
-                    StandardStreams.report("\(count) \(count == 1 ? "row" : "rows") imported")
-                }
-            }
+            try await self.timed { () async throws(ScriptFailure) in try await file.run(in: self.session) }
         case .help: try StandardStreams.output(Array(ShellCommand.help.utf8))
         case .quit, .exit:
             self.hasQuit = true

@@ -15,7 +15,7 @@ struct ShellCommand {
         .read FILE            Run the statements in a file.
         .dump [PATTERN…]      Print the tables as SQL. --data-only omits their schema.
         .import FILE TABLE    Insert all rows of a CSV file, or none. Its options are
-                              --skip ROWS, --no-header, --separator CHARACTER,
+                              --skip ROWS, --[no-]header, --separator CHARACTER,
                               --null TEXT, and --encoding windows-1252.
         .help                 Show this text.
         .quit                 Leave, like Ctrl-D. Ctrl-C interrupts a statement.

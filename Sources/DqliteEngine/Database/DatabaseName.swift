@@ -79,9 +79,10 @@ struct DatabaseName: Sendable {
     /// Throws if a new database would have a name of the form `NAME?key=value`, whose author has meant options.
     static func checkNew(_ name: String) throws(EngineError) {
         guard name.utf8.drop(while: { $0 != UInt8(ascii: "?") }).contains(UInt8(ascii: "=")) else { return }
+        let advice = (try? DatabaseName("file:" + name)) == nil ? "" : "write \"file:\(name)\" to pass them, or "
         throw self.rejection(
-            "cannot create a database with the name \"\(name)\", which seems to contain options; write "
-                + "\"file:\(name)\" to pass them, or use a name without \"?\"")
+            "cannot create a database with the name \"\(name)\", which seems to contain options; \(advice)use a name "
+                + "without \"?\"")
     }
 
     private static func decoded(

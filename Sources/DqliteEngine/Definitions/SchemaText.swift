@@ -1,10 +1,12 @@
+internal import DqliteSQL
+
 /// Finds the functions, collations, and modules that the SQL of a table, an index, a view, or a trigger names.
 ///
 /// SQLite does not report them, least of all those that it lacks. This search misses none, but it also takes keywords
 /// before a parenthesis, and a few other names, for functions.
 struct SchemaText {
     private enum Token: Equatable {
-        /// A keyword, a name, or a number, with ASCII letters in lowercase.
+        /// A keyword or a name, with ASCII letters in lowercase.
         case word(String)
         /// The content of any kind of quotes.
         case quoted(String)
@@ -105,31 +107,14 @@ struct SchemaText {
     }
 
     private static func tokens(of sql: UnsafeRawBufferPointer) -> (tokens: [Token], starts: [Int]) {
-        var (tokens, starts) = ([Token](), [Int]())
-        var index = 0
-        while case let start = SQLText.firstToken(in: sql, from: index, skippingSemicolons: false), start < sql.count {
-            starts.append(start)
-            index = start + 1
-            switch Unicode.Scalar(sql[start]) {
-            case "'", "\"", "`", "[":
-                let end = sql[start] == UInt8(ascii: "[") ? UInt8(ascii: "]") : sql[start]
-                var content: [UInt8] = []
-                while index < sql.count {
-                    index += 1
-                    if sql[index - 1] == end {
-                        // Two quotes stand for one.
-                        guard end == sql[start], index < sql.count, sql[index] == end else { break }
-                        index += 1
-                    }
-                    content.append(sql[index - 1])
-                }
-                tokens.append(.quoted(String(decoding: content, as: UTF8.self)))
-            case _ where SQLText.isInWord(sql[start]):
-                while index < sql.count, SQLText.isInWord(sql[index]) { index += 1 }
-                tokens.append(.word(DefinitionKey(.function, String(decoding: sql[start..<index], as: UTF8.self)).name))
-            case let symbol: tokens.append(.symbol(symbol))
+        let found = Array(SQLTokens(sql))
+        let tokens: [Token] = found.map { token in
+            switch token.kind {
+            case .string, .quotedName: .quoted(String(decoding: token.unquoted(in: sql), as: UTF8.self))
+            case .word: .word(DefinitionKey(.function, token.text(in: sql)).name)
+            default: .symbol(token.range.count == 1 ? Unicode.Scalar(sql[token.range.lowerBound]) : " ")
             }
         }
-        return (tokens, starts)
+        return (tokens, found.map(\.range.lowerBound))
     }
 }

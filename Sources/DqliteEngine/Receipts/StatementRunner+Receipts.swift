@@ -14,6 +14,12 @@ extension StatementRunner {
         guard let write = execution.context.write else { return }
         execution.effects.isWriting = true
         if !self.database.beginWrite(write) { throw self.writeSessionHasEnded }
+        guard execution.effects.commits == nil, self.database.parts.writeSessions.withLock({ $0.hasWritten(write) })
+        else { return }
+        execution.effects.repeatsWrite = true
+        throw EngineError(
+            code: FailureCode.misuse,
+            message: "an earlier write had this exactly_once_sequence; ask for its response with ResolveRequest")
     }
 
     /// Lets BEGIN fail if the exactly-once session that it names has ended, because the COMMIT would fail.
@@ -38,6 +44,7 @@ extension StatementRunner {
         guard execution.effects.isWriting, let write = execution.context.write else { return }
         let receipt = execution.effects.needsReceipt ? Self.receipt(of: write, response) : nil
         (execution.effects.isWriting, execution.effects.needsReceipt) = (false, false)
+        if receipt != nil { self.database.parts.writeSessions.withLock { $0.noteWritten(write) } }
         self.database.endWrite(receipt, generation: self.overlay?.generation)
     }
 

@@ -21,11 +21,14 @@ struct WriteSessions {
     static let maximumCount: UInt64 = 1 << Self.counterBits - 2
     /// The number of ended sessions at which all other sessions end too, so that the list can be emptied.
     static let maximumEnded = 1 << 16
+    /// The number of the latest writes whose numbers no request may use again, at the least.
+    static let rememberedWrites = 4096
 
     /// The numbers that were given out and are valid, unless they are in ``ended``.
     private var valid: Range<UInt64> = 0..<0
     private var limit: UInt64 = 0
     private var ended: Set<UInt64> = []
+    private var written: (newer: Set<WriteID>, older: Set<WriteID>) = ([], [])
     /// The term of this leader, or `nil` if the node is not the leader.
     private(set) var term: Term?
 
@@ -51,6 +54,16 @@ struct WriteSessions {
     }
 
     func isOpen(_ session: UInt64) -> Bool { self.valid.contains(session) && !self.ended.contains(session) }
+
+    func hasWritten(_ write: WriteID) -> Bool {
+        self.written.newer.contains(write) || self.written.older.contains(write)
+    }
+
+    mutating func noteWritten(_ write: WriteID) {
+        self.written.newer.insert(write)
+        guard self.written.newer.count == Self.rememberedWrites else { return }
+        self.written = ([], self.written.newer)
+    }
 
     mutating func end(_ session: UInt64) {
         guard self.isOpen(session) else { return }

@@ -48,6 +48,8 @@ final class Authorizer {
 
     /// Whether requests on the connection run in autocommit mode and must leave no state behind.
     var isStateless: Bool
+    /// Whether the statement that is compiled belongs to an atomic batch.
+    var isInBatch = false
     /// Whether the session that uses the connection has opened the database with `mode=ro`.
     var isReadOnly: Bool
     /// Whether the session has changed a setting of the connection, or has TEMP objects.
@@ -367,6 +369,8 @@ final class Authorizer {
             if !self.hasOwnState, PragmaPolicy.isDefault(name, argument: argument) {
                 return self.replacePragma(with: nil)
             }
+            // SQLite resets this one at the end of the batch's transaction.
+            if self.isInBatch, name.lowercased() == "defer_foreign_keys" { return true }
             if self.isStateless { return self.rejectSetting(name) }
             if self.isReadOnly, name.lowercased() == "query_only" {
                 return self.reject("PRAGMA query_only cannot be set because the database was opened with mode=ro")

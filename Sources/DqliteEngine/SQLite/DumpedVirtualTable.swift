@@ -1,3 +1,5 @@
+internal import DqliteSQL
+
 /// The statement that restores a virtual table from a dump.
 ///
 /// A virtual table keeps its data in other tables. CREATE VIRTUAL TABLE creates them, but the dump contains them too.
@@ -32,21 +34,11 @@ struct DumpedVirtualTable {
     /// Removes a string in quotes, and the text after it, from the start of `sql`. Returns `nil` if `sql` starts with
     /// anything else.
     private static func string(_ sql: inout Slice<UnsafeRawBufferPointer>, followedBy next: String) -> [UInt8]? {
-        let quote = UInt8(ascii: "'")
-        guard sql.popFirst() == quote else { return nil }
-        var bytes: [UInt8] = []
-        while let byte = sql.popFirst() {
-            if byte == quote {
-                guard sql.first == quote else {
-                    guard sql.starts(with: next.utf8) else { return nil }
-                    sql.removeFirst(next.utf8.count)
-                    return bytes
-                }
-                sql.removeFirst()
-            }
-            bytes.append(byte)
-        }
-        return nil
+        guard !sql.isEmpty, case let token = SQLToken(at: sql.startIndex, in: sql.base), token.kind == .string,
+            sql[token.range.upperBound...].starts(with: next.utf8)
+        else { return nil }
+        sql.removeFirst(token.range.count + next.utf8.count)
+        return token.unquoted(in: sql.base)
     }
 
     /// Returns the names that the tables with the data of a virtual table can have.

@@ -1,4 +1,5 @@
 internal import CSQLite
+internal import DqliteSQL
 
 /// Limits for nested parts of a statement, which keep SQLite within the stack of its thread.
 ///

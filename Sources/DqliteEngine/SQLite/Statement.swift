@@ -1,5 +1,6 @@
 internal import CSQLite
 internal import DqliteProtocol
+internal import DqliteSQL
 internal import DqliteWire
 
 #if canImport(Glibc)
@@ -138,7 +139,10 @@ final class Statement {
     static func compile(
         _ sql: UnsafeRawBufferPointer, from start: Int, on connection: Connection, keep: Bool
     ) throws(ResultCode) -> Compiled {
-        let text = UnsafeRawBufferPointer(rebasing: sql[start...])
+        // SQLite copies the whole text, so a long script would take time with the square of its size.
+        var statements = SQLStatements(sql, from: start)
+        let limit = sql.count - start > 32 << 10 ? statements.next()?.end : nil
+        let text = UnsafeRawBufferPointer(rebasing: sql[start..<(limit ?? sql.count)])
         guard let address = text.baseAddress?.assumingMemoryBound(to: CChar.self), !text.isEmpty else {
             return Compiled(statement: nil, tail: sql.count)
         }

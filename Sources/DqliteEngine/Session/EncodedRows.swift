@@ -10,11 +10,15 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
     private let partSize: Int
     /// Whether the result contains the declared types of its columns, which only the protobuf encoding supports.
     private let hasDeclaredTypes: Bool
+    /// Further fields for the last part, in the protobuf encoding.
+    private let trailer: [UInt8]
 
     init(
-        _ parts: ResultParts, _ sink: any RowSink, _ resumes: ResumeCount, partSize: Int, hasDeclaredTypes: Bool = false
+        _ parts: ResultParts, _ sink: any RowSink, _ resumes: ResumeCount, partSize: Int,
+        hasDeclaredTypes: Bool = false,
+        trailer: [UInt8] = []
     ) {
-        self.hasDeclaredTypes = hasDeclaredTypes
+        (self.hasDeclaredTypes, self.trailer) = (hasDeclaredTypes, trailer)
         self.parts = parts
         self.sink = sink
         self.resumes = resumes
@@ -43,8 +47,18 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
     }
 
     mutating func end(_ statement: Statement) -> RowOutcome {
-        guard self.parts.isOpen else { return self.beginPart(statement, rowSize: nil) }
-        self.finish(more: false)
+        if self.parts.isOpen {
+            if !self.trailer.isEmpty, self.parts.size + self.trailer.count > self.parts.limit { return .partIsFull }
+            self.finish(more: false)
+        } else {
+            let outcome = self.beginPart(statement, rowSize: nil)
+            guard case .accepted = outcome else { return outcome }
+        }
+        guard !self.trailer.isEmpty else { return .accepted }
+        self.sink.write(atLeast: self.trailer.count) { memory in
+            memory.copyBytes(from: self.trailer)
+            return self.trailer.count
+        }
         return .accepted
     }
 
@@ -54,7 +68,7 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
     private mutating func beginPart(_ statement: Statement, rowSize: Int?) -> RowOutcome {
         let hasColumns = self.parts.begun == 0 || Encoder.self == DqliteRowsEncoder.self
         let columnCount = statement.columnCount
-        var size = rowSize ?? 0
+        var size = rowSize ?? self.trailer.count
         // Old versions of go-dqlite loop forever over a result without columns, so add a column without a name.
         let isNameless = columnCount == 0 && Encoder.self == DqliteRowsEncoder.self
         if isNameless { size += Encoder.columnNameSize(byteCount: 0) }

@@ -113,6 +113,10 @@ final class Execution: @unchecked Sendable {
         var hasChangedSession = false
         /// Whether a transaction is open, as far as the client can tell from the statements that have succeeded.
         var expectsTransaction = false
+        /// Whether a statement has ended a transaction by committing it, even if it had no changes.
+        var hasEndedWithCommit = false
+        /// Whether an earlier request had the same exactly-once numbers.
+        var repeatsWrite = false
         /// Whether rows were inserted, updated, or deleted.
         var hasChangedRows = false
         /// The part of `total_changes()` that earlier requests without a session have caused.

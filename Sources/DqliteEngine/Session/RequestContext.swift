@@ -19,6 +19,8 @@ package struct RequestContext: Hashable, Sendable {
     package var awaitsChange = false
     /// Whether a result contains the declared types of its columns.
     package var wantsDeclaredTypes = false
+    /// Whether the last response has a `StatementEnd`.
+    package var wantsEnd = false
     /// Whether the body of a QuerySQL request is that of an AtomicBatchRequest.
     package var isBatch = false
     /// Whether the response need not wait for earlier transactions while the session holds the write lock.
@@ -44,6 +46,7 @@ package struct RequestContext: Hashable, Sendable {
         self.minimumIndex = LogIndex(header.minimumCommitIndex)
         (self.holdsSnapshot, self.awaitsChange) = (header.holdsSnapshot, header.awaitsChange)
         (self.wantsDeclaredTypes, self.acceptsEarlyResponse) = (header.wantsDeclaredTypes, header.acceptsEarlyResponse)
+        self.wantsEnd = header.wantsEnd
         guard header.exactlyOnceSession != 0 else { return }
         self.write = WriteID(session: header.exactlyOnceSession, sequence: header.exactlyOnceSequence)
         if header.resolveAfter != 0 { self.resolvesAfter = LogIndex(header.resolveAfter) }

@@ -1,4 +1,5 @@
 internal import DqliteProtocol
+internal import DqliteWire
 
 /// Records what a request does, and derives its outcome and its error from that (rule 35).
 extension StatementRunner {
@@ -19,6 +20,7 @@ extension StatementRunner {
         if isControl ? execution.effects.expectsTransaction : statement.traits.contains(.writes) {
             self.noteChanges(of: statement)
         }
+        if statement.traits.contains(.mayCommit), !self.isInTransaction { execution.effects.hasEndedWithCommit = true }
         if !execution.context.isBatch { execution.effects.expectsTransaction = self.isInTransaction }
         self.transactionEnd = nil
     }
@@ -32,6 +34,31 @@ extension StatementRunner {
         execution.effects.hasChangedSession = true
     }
 
+    /// What the request has done so far, or `nil` if its client has not asked.
+    var end: StatementEnd? {
+        let execution = self.running
+        guard execution.context.wantsEnd, execution.context.resolvesAfter == nil else { return nil }
+        let hasCommitted = execution.effects.commits != nil || execution.effects.hasEndedWithCommit
+        return StatementEnd(inTransaction: self.isInTransaction, hasCommitted: hasCommitted)
+    }
+
+    /// Returns the bytes that follow the rows of a statement that has ended.
+    func trailer(of statement: Statement) -> [UInt8] {
+        let execution = self.running
+        guard execution.context.wantsEnd, !execution.context.isBatch, execution.run.view == .overlay else { return [] }
+        self.noteCommits()
+        guard var end = self.end else { return [] }
+        if statement.traits.contains(.changesRows) {
+            let result = self.result
+            (end.changesRows, end.lastInsertRowID, end.rowsAffected) = (
+                true, result.lastInsertRowID, result.rowsAffected
+            )
+        }
+        var rows = RowsResponse()
+        rows.end = end
+        return rows.protobufBytes()
+    }
+
     /// Whether changes of the request are part of the open transaction.
     private var hasChangesInTransaction: Bool { self.running.effects.hasChangedTransaction && self.isInTransaction }
 
@@ -40,6 +67,7 @@ extension StatementRunner {
         let execution = self.running
         // Only a committed write has a receipt.
         if execution.context.resolvesAfter != nil { return .committed }
+        if execution.effects.repeatsWrite { return .unknown }
         guard let (first, last) = execution.effects.commits else {
             #if PlantedDefects
                 if self.has(.deniesStatementThatRan), self.isCommitting { return .notCommitted }

@@ -1,5 +1,6 @@
 internal import CSQLite
 internal import DqliteProtocol
+internal import DqliteSQL
 
 /// Decides on which view and on which thread a statement runs.
 ///

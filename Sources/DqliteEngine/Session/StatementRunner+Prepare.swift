@@ -1,5 +1,6 @@
 internal import CSQLite
 internal import DqliteProtocol
+internal import DqliteSQL
 
 /// Compiles statements, and keeps those that are prepared.
 extension StatementRunner {
@@ -110,6 +111,7 @@ extension StatementRunner {
                 connection.refreshSchema()
             }
             connection.authorizer.hasOwnState = self.overlay?.hasOwnState ?? false
+            connection.authorizer.isInBatch = self.running.context.isBatch
             connection.authorizer.busyTimeout = Int(self.writeTimeout / .milliseconds(1))
             let compiled = try Statement.compile(sql, from: start, on: connection, keep: keep)
             // Like SQLite's own settings, this takes effect when the PRAGMA is compiled.

@@ -11,6 +11,11 @@ extension StatementRunner {
         let reason = self.stopFlag.take()
         var response = result.isError ? self.abandonRequest(result, stoppedBy: reason) : result
         self.noteCommits()
+        // This is a part of the receipt.
+        if case .result(var result) = response, let end = self.end {
+            result.end = end
+            response = .result(result)
+        }
         // On a discarded overlay, reads fail in many ways. Only a commit shows that they came before.
         if execution.run.view == .overlay, self.overlay?.seen.isDiscarded == true,
             response.isError || execution.effects.commits == nil
@@ -107,10 +112,12 @@ extension StatementRunner {
 
     /// Sends the response and ends the operation.
     func send(_ response: Execution.Response) {
-        let sink = self.running.sink
+        let (sink, end) = (self.running.sink, self.end)
         self.execution = nil
         switch response {
-        case .failure(let error): sink.failure(error)
+        case .failure(var error):
+            error.end = end
+            sink.failure(error)
         case .rows: _ = sink.endPart(more: false)
         case .result(let response): sink.result(response)
         case .statement(let response): sink.statement(response)

@@ -1,5 +1,6 @@
 internal import CSQLite
 internal import DqliteProtocol
+internal import DqliteSQL
 
 extension StatementRunner {
     static let savepoint = "\"dqlite engine\""
@@ -381,7 +382,8 @@ extension StatementRunner {
         case .protobuf:
             let output = EncodedRows<ProtobufRowsEncoder>(
                 parts, receiver, self.resumes, partSize: partSize,
-                hasDeclaredTypes: self.running.context.wantsDeclaredTypes)
+                hasDeclaredTypes: self.running.context.wantsDeclaredTypes,
+                trailer: self.running.run.hasEnded ? self.trailer(of: statement) : [])
             return self.passRows(of: statement, to: output)
         }
     }

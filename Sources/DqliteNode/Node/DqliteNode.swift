@@ -283,7 +283,12 @@ public final class DqliteNode: Service {
             },
             Duty(name: "addresses") { try await member.keepAddresses(seeds: seeds) },
             Duty(name: "promise") { try await member.shortenPromise() },
-            Duty(name: "security") { try await self.configuration.security?.watch(logger: self.logger) },
+            Duty(name: "security") {
+                try await self.configuration.security?.watch(logger: self.logger) {
+                    member.driver.isFresh(within: .seconds(5), including: .zero)
+                        ? try? member.engines.engine?.databaseNames() : nil
+                }
+            },
             Duty(name: "members") { try await member.watchMembers(listedIn: founders) },
             Duty(name: "removal") { try await member.watchForRemoval(seeds: seeds) },
             Duty(name: "metrics") { try await self.publishFigures() },

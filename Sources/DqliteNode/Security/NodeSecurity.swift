@@ -138,7 +138,9 @@ final class NodeSecurity: Sendable, CustomReflectable {
     ///
     /// A file that is being written can be incomplete. So a list of permissions and a problem count only after two
     /// equal readings.
-    func watch(logger: Logger) async throws {
+    ///
+    /// - Parameter databases: Returns the names of the databases, or `nil` while the node may not know all of them.
+    func watch(logger: Logger, databases: () -> [String]?) async throws {
         var context = self.credentials.current
         var last: (permissions: Permissions?, problem: String?)
         var warned: (text: String, time: ContinuousClock.Instant)?
@@ -149,10 +151,25 @@ final class NodeSecurity: Sendable, CustomReflectable {
             warn("Other nodes will reject the certificate of this node", self.credentials.current?.distrust)
             warn("Clients may reject the certificate of this node", self.hostWarning)
         }
-        func warnAboutPermissions() { warn("The list of permissions is empty", self.permissionsWarning) }
+        var unchecked: Permissions?
+        func reportPermissions() {
+            warn("The list of permissions is empty", self.permissionsWarning)
+            unchecked = self.permissions.withLock { $0.isEmpty ? nil : $0 }
+            for (client, grants) in unchecked?.summaries ?? [] {
+                logger.info("A client has permissions", metadata: ["client": "\(client)", "grants": "\(grants)"])
+            }
+        }
         warnAboutCertificate()
-        warnAboutPermissions()
+        reportPermissions()
         while true {
+            if let permissions = unchecked, let names = databases() {
+                unchecked = nil
+                let unknown = permissions.names(matchingNoneOf: names).joined(separator: ", ")
+                if !unknown.isEmpty {
+                    logger.warning(
+                        "The permissions name databases that do not exist yet", metadata: ["names": "\(unknown)"])
+                }
+            }
             if let text = self.expiryWarning, text != warned?.text || warned?.time ?? .now < .now - Self.warningInterval
             {
                 warned = (text, .now)
@@ -174,7 +191,7 @@ final class NodeSecurity: Sendable, CustomReflectable {
                 self.permissions.withLock({ exchange(&$0, with: permissions) }) != permissions
             {
                 logger.notice("Loaded new permissions")
-                warnAboutPermissions()
+                reportPermissions()
             }
             if reading.problem == last.problem,
                 self.problem.withLock({ exchange(&$0, with: reading.problem) }) != reading.problem,

@@ -8,6 +8,15 @@ struct Permissions: Equatable, Sendable {
         /// different forms of the same letter equal.
         var database: [UInt8] = []
         var isPrefix = true
+
+        /// The databases, in quotes that make every space and comma visible.
+        var pattern: String {
+            String(decoding: self.database, as: UTF8.self).debugDescription + (self.isPrefix ? "*" : "")
+        }
+
+        func applies(to name: String) -> Bool {
+            self.isPrefix ? name.utf8.starts(with: self.database) : name.utf8.elementsEqual(self.database)
+        }
     }
 
     private typealias Word = (text: Substring, isQuoted: Bool)
@@ -115,15 +124,31 @@ struct Permissions: Equatable, Sendable {
         }
     }
 
+    /// What each client may do, as it was read, in the order of the names.
+    var summaries: [(client: String, grants: String)] {
+        self.grants.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { client, grants in
+            let words = grants.map {
+                $0.right == .administer ? "administer" : "\($0.right == .write ? "write" : "read") \($0.pattern)"
+            }
+            return (String(decoding: client, as: UTF8.self).debugDescription, words.joined(separator: ", "))
+        }
+    }
+
+    /// Returns the names in the list that match none of these databases.
+    func names(matchingNoneOf databases: [String]) -> [String] {
+        let exact = Set(databases.map { Array($0.utf8) })
+        let unmatched = self.grants.values.joined().filter { grant in
+            grant.isPrefix
+                ? !grant.database.isEmpty && !databases.contains(where: grant.applies) : !exact.contains(grant.database)
+        }
+        return Set(unmatched.map(\.pattern)).sorted()
+    }
+
     /// Returns the highest right that a client has for a database, or without one.
     func right(of client: String, for database: String?) -> Right {
         guard let grants = self.grants[Array(client.utf8)] else { return .connect }
         return grants.reduce(.observe) { best, grant in
-            let applies =
-                database.map {
-                    grant.isPrefix ? $0.utf8.starts(with: grant.database) : $0.utf8.elementsEqual(grant.database)
-                }
-            return applies == true || grant.right == .administer ? max(best, grant.right) : best
+            database.map(grant.applies) == true || grant.right == .administer ? max(best, grant.right) : best
         }
     }
 }

@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteSQL
 import Logging
 import NIOCore
 import Synchronization
@@ -343,13 +344,13 @@ import Testing
 
     @Test func scannerRecognizesReads() {
         for sql in ["SELECT 1", " \n select * from t", "VALUES (1)", "WITH x AS (SELECT 1) SELECT * FROM x"] {
-            #expect(SQLScanner.onlyReads(sql), "\(sql)")
+            #expect(SQLText.onlyReads(sql), "\(sql)")
         }
         for sql in [
             "INSERT INTO t VALUES (1)", "SELECT 1; DELETE FROM t", "WITH x AS (SELECT 1) DELETE FROM t", "SELECTED", "",
             "PRAGMA user_version = 1", "EXPLAIN SELECT 1", "INSERT INTO t VALUES (1) RETURNING a",
         ] {
-            #expect(!SQLScanner.onlyReads(sql), "\(sql)")
+            #expect(!SQLText.onlyReads(sql), "\(sql)")
         }
     }
 }

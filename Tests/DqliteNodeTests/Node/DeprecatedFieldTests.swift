@@ -138,4 +138,17 @@ struct DeprecatedFieldTests {
             #expect(responses.first { $0.requestID == 5 }?.body == expected)
         }
     }
+
+    @Test func sequenceNumberWritesOnlyOnce() async throws {
+        try await self.withDatabase { connection, opened in
+            let request = Request(
+                requestID: 1, exactlyOnceSession: opened.exactlyOnceSession, exactlyOnceSequence: 1,
+                body: .execSQL(ExecSQLRequest(sql: "INSERT INTO t VALUES (7)")))
+            guard case .result = try await Self.response(to: request, on: connection).body,
+                case .failure(let failure) = try await Self.response(to: request, on: connection).body,
+                case .result(let deleted) = try await Self.ask(ExecSQLRequest(sql: "DELETE FROM t"), connection).body
+            else { throw Unexpected() }
+            #expect(failure.code == 21 && failure.outcome == .unknown && deleted.rowsAffected == 1)
+        }
+    }
 }

@@ -5,6 +5,7 @@
     import DqliteWire
     import Foundation
     import NIOCore
+    import Synchronization
     import Testing
 
     @testable import DqliteNode
@@ -225,6 +226,20 @@
                     try await node.log.wait(for: "Denied a request")
                     try await node.log.wait(for: "The list of permissions is empty")
                 }
+            }
+        }
+
+        @Test func nodeLogsWhatItHasRead() async throws {
+            try await SecureNode.with(permissions: Self.list) { node in
+                try await node.connection(node.authority.issue("writer")) {
+                    _ = try await $0.execute("CREATE TABLE t (a)")
+                }
+                try "writer write shop, sans secret\nreader read sh* tenant-*"
+                    .write(toFile: node.folder + "/permissions", atomically: true, encoding: .utf8)
+                try await node.log.wait(for: #""sans", "secret", "tenant-"*"#)
+                let logged = node.log.events.withLock { $0.flatMap { $0.metadata.values.map { "\($0)" } } }
+                #expect(logged.contains(#""sans", "secret", "tenant-"*"#))
+                #expect(logged.contains(#"write "shop", write "sans", write "secret""#))
             }
         }
 

@@ -130,4 +130,5 @@ public let allMessages: [any WireMessage.Type] = [
     DefinitionsCommand.self,
     DefinitionList.self,
     StoredDefinitions.self,
+    StatementEnd.self,
 ]

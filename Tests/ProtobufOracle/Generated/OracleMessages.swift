@@ -382,4 +382,7 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("StoredDefinitions", Dqlite_StoredDefinitions.self) {
         UnsafeMutableRawPointer(dqlite__stored_definitions__unpack(nil, $0, $1))
     },
+    OracleMessage("StatementEnd", Dqlite_StatementEnd.self) {
+        UnsafeMutableRawPointer(dqlite__statement_end__unpack(nil, $0, $1))
+    },
 ]

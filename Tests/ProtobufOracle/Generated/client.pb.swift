@@ -441,18 +441,25 @@ public nonisolated struct Dqlite_ClusterRequest: Sendable {
 
   public var format: UInt64 = 0
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var raiseVersion: Bool = false
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var reportsCopy: Bool = false
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var copyIndex: UInt64 = 0
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var readsPages: Bool = false
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var listsDatabases: Bool = false
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var reportsStatus: Bool = false
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var uploads: [Dqlite_Upload] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -675,6 +682,37 @@ public nonisolated struct Dqlite_FailureResponse: Sendable {
 
   public var isSafeToLog: Bool = false
 
+  public var end: Dqlite_StatementEnd {
+    get {_end ?? Dqlite_StatementEnd()}
+    set {_end = newValue}
+  }
+  /// Returns true if `end` has been explicitly set.
+  public var hasEnd: Bool {self._end != nil}
+  /// Clears the value of `end`. Subsequent reads from it will return its default value.
+  public mutating func clearEnd() {self._end = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _end: Dqlite_StatementEnd? = nil
+}
+
+public nonisolated struct Dqlite_StatementEnd: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var inTransaction: Bool = false
+
+  public var hasCommitted_p: Bool = false
+
+  public var changesRows: Bool = false
+
+  public var lastInsertRowid: Int64 = 0
+
+  public var rowsAffected: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -741,16 +779,22 @@ public nonisolated struct Dqlite_ServersResponse: Sendable {
 
   public var servers: [Dqlite_Server] = []
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var version: UInt64 = 0
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var copies: [Dqlite_CopyReport] = []
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var listsDatabases: Bool = false
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var databases: [String] = []
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var reports: [Dqlite_NodeReport] = []
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var acceptsUpload: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1155,8 +1199,10 @@ public nonisolated struct Dqlite_DatabaseResponse: Sendable {
 
   public var heartbeatIntervalMs: UInt64 = 0
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var sharesConnections: Bool = false
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var servesLocalReads: Bool = false
 
   public var features: [Dqlite_Feature] = []
@@ -1193,9 +1239,20 @@ public nonisolated struct Dqlite_ResultResponse: Sendable {
 
   public var rowsAffected: UInt64 = 0
 
+  public var end: Dqlite_StatementEnd {
+    get {_end ?? Dqlite_StatementEnd()}
+    set {_end = newValue}
+  }
+  /// Returns true if `end` has been explicitly set.
+  public var hasEnd: Bool {self._end != nil}
+  /// Clears the value of `end`. Subsequent reads from it will return its default value.
+  public mutating func clearEnd() {self._end = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _end: Dqlite_StatementEnd? = nil
 }
 
 public nonisolated struct Dqlite_RowsResponse: Sendable {
@@ -1211,9 +1268,20 @@ public nonisolated struct Dqlite_RowsResponse: Sendable {
 
   public var declaredTypes: [Data] = []
 
+  public var end: Dqlite_StatementEnd {
+    get {_end ?? Dqlite_StatementEnd()}
+    set {_end = newValue}
+  }
+  /// Returns true if `end` has been explicitly set.
+  public var hasEnd: Bool {self._end != nil}
+  /// Clears the value of `end`. Subsequent reads from it will return its default value.
+  public mutating func clearEnd() {self._end = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _end: Dqlite_StatementEnd? = nil
 }
 
 public nonisolated struct Dqlite_EmptyResponse: Sendable {
@@ -2438,7 +2506,7 @@ nonisolated extension Dqlite_WeightRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FailureResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0\u{1}end\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2454,12 +2522,17 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
       case 6: try { try decoder.decodeSingularBoolField(value: &self.unknownRequest) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.failedStatement) }()
       case 8: try { try decoder.decodeSingularBoolField(value: &self.isSafeToLog) }()
+      case 9: try { try decoder.decodeSingularMessageField(value: &self._end) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.code != 0 {
       try visitor.visitSingularUInt64Field(value: self.code, fieldNumber: 1)
     }
@@ -2484,6 +2557,9 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if self.isSafeToLog != false {
       try visitor.visitSingularBoolField(value: self.isSafeToLog, fieldNumber: 8)
     }
+    try { if let v = self._end {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2496,6 +2572,57 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if lhs.unknownRequest != rhs.unknownRequest {return false}
     if lhs.failedStatement != rhs.failedStatement {return false}
     if lhs.isSafeToLog != rhs.isSafeToLog {return false}
+    if lhs._end != rhs._end {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_StatementEnd: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".StatementEnd"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}in_transaction\0\u{3}has_committed\0\u{3}changes_rows\0\u{3}last_insert_rowid\0\u{3}rows_affected\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.inTransaction) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.hasCommitted_p) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.changesRows) }()
+      case 4: try { try decoder.decodeSingularInt64Field(value: &self.lastInsertRowid) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.rowsAffected) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.inTransaction != false {
+      try visitor.visitSingularBoolField(value: self.inTransaction, fieldNumber: 1)
+    }
+    if self.hasCommitted_p != false {
+      try visitor.visitSingularBoolField(value: self.hasCommitted_p, fieldNumber: 2)
+    }
+    if self.changesRows != false {
+      try visitor.visitSingularBoolField(value: self.changesRows, fieldNumber: 3)
+    }
+    if self.lastInsertRowid != 0 {
+      try visitor.visitSingularInt64Field(value: self.lastInsertRowid, fieldNumber: 4)
+    }
+    if self.rowsAffected != 0 {
+      try visitor.visitSingularUInt64Field(value: self.rowsAffected, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_StatementEnd, rhs: Dqlite_StatementEnd) -> Bool {
+    if lhs.inTransaction != rhs.inTransaction {return false}
+    if lhs.hasCommitted_p != rhs.hasCommitted_p {return false}
+    if lhs.changesRows != rhs.changesRows {return false}
+    if lhs.lastInsertRowid != rhs.lastInsertRowid {return false}
+    if lhs.rowsAffected != rhs.rowsAffected {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3606,7 +3733,7 @@ nonisolated extension Dqlite_StatementResponse: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension Dqlite_ResultResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ResultResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}last_insert_rowid\0\u{3}rows_affected\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}last_insert_rowid\0\u{3}rows_affected\0\u{1}end\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3616,24 +3743,33 @@ nonisolated extension Dqlite_ResultResponse: SwiftProtobuf.Message, SwiftProtobu
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularInt64Field(value: &self.lastInsertRowid) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.rowsAffected) }()
+      case 3: try { try decoder.decodeSingularMessageField(value: &self._end) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.lastInsertRowid != 0 {
       try visitor.visitSingularInt64Field(value: self.lastInsertRowid, fieldNumber: 1)
     }
     if self.rowsAffected != 0 {
       try visitor.visitSingularUInt64Field(value: self.rowsAffected, fieldNumber: 2)
     }
+    try { if let v = self._end {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ResultResponse, rhs: Dqlite_ResultResponse) -> Bool {
     if lhs.lastInsertRowid != rhs.lastInsertRowid {return false}
     if lhs.rowsAffected != rhs.rowsAffected {return false}
+    if lhs._end != rhs._end {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3641,7 +3777,7 @@ nonisolated extension Dqlite_ResultResponse: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RowsResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}columns\0\u{1}values\0\u{1}more\0\u{3}declared_types\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}columns\0\u{1}values\0\u{1}more\0\u{3}declared_types\0\u{1}end\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3653,12 +3789,17 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.values) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.more) }()
       case 4: try { try decoder.decodeRepeatedBytesField(value: &self.declaredTypes) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._end) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if !self.columns.isEmpty {
       try visitor.visitRepeatedBytesField(value: self.columns, fieldNumber: 1)
     }
@@ -3671,6 +3812,9 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.declaredTypes.isEmpty {
       try visitor.visitRepeatedBytesField(value: self.declaredTypes, fieldNumber: 4)
     }
+    try { if let v = self._end {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3679,6 +3823,7 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.values != rhs.values {return false}
     if lhs.more != rhs.more {return false}
     if lhs.declaredTypes != rhs.declaredTypes {return false}
+    if lhs._end != rhs._end {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

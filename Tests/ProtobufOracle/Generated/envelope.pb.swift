@@ -122,6 +122,7 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._database = newValue}
   }
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var resolveAfter: UInt64 {
     get {_storage._resolveAfter}
     set {_uniqueStorage()._resolveAfter = newValue}
@@ -152,6 +153,7 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._holdsSnapshot = newValue}
   }
 
+  /// NOTE: This field was marked as deprecated in the .proto file.
   public var awaitsChange: Bool {
     get {_storage._awaitsChange}
     set {_uniqueStorage()._awaitsChange = newValue}
@@ -160,6 +162,11 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
   public var acceptsEarlyResponse: Bool {
     get {_storage._acceptsEarlyResponse}
     set {_uniqueStorage()._acceptsEarlyResponse = newValue}
+  }
+
+  public var wantsEnd: Bool {
+    get {_storage._wantsEnd}
+    set {_uniqueStorage()._wantsEnd = newValue}
   }
 
   public var body: OneOf_Body? {
@@ -552,163 +559,178 @@ public nonisolated struct Dqlite_BatchRequest: Sendable {
   public init() {}
 }
 
-public nonisolated struct Dqlite_Response: Sendable {
+public nonisolated struct Dqlite_Response: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var requestID: UInt64 = 0
+  public var requestID: UInt64 {
+    get {_storage._requestID}
+    set {_uniqueStorage()._requestID = newValue}
+  }
 
-  public var commitIndex: UInt64 = 0
+  public var commitIndex: UInt64 {
+    get {_storage._commitIndex}
+    set {_uniqueStorage()._commitIndex = newValue}
+  }
 
-  public var more: Bool = false
+  public var more: Bool {
+    get {_storage._more}
+    set {_uniqueStorage()._more = newValue}
+  }
 
-  public var appliedIndex: UInt64 = 0
+  public var appliedIndex: UInt64 {
+    get {_storage._appliedIndex}
+    set {_uniqueStorage()._appliedIndex = newValue}
+  }
 
-  public var body: Dqlite_Response.OneOf_Body? = nil
+  public var body: OneOf_Body? {
+    get {return _storage._body}
+    set {_uniqueStorage()._body = newValue}
+  }
 
   public var blocked: Dqlite_BlockedResponse {
     get {
-      if case .blocked(let v)? = body {return v}
+      if case .blocked(let v)? = _storage._body {return v}
       return Dqlite_BlockedResponse()
     }
-    set {body = .blocked(newValue)}
+    set {_uniqueStorage()._body = .blocked(newValue)}
   }
 
   public var batch: Dqlite_BatchResponse {
     get {
-      if case .batch(let v)? = body {return v}
+      if case .batch(let v)? = _storage._body {return v}
       return Dqlite_BatchResponse()
     }
-    set {body = .batch(newValue)}
+    set {_uniqueStorage()._body = .batch(newValue)}
   }
 
   public var failure: Dqlite_FailureResponse {
     get {
-      if case .failure(let v)? = body {return v}
+      if case .failure(let v)? = _storage._body {return v}
       return Dqlite_FailureResponse()
     }
-    set {body = .failure(newValue)}
+    set {_uniqueStorage()._body = .failure(newValue)}
   }
 
   public var server: Dqlite_ServerResponse {
     get {
-      if case .server(let v)? = body {return v}
+      if case .server(let v)? = _storage._body {return v}
       return Dqlite_ServerResponse()
     }
-    set {body = .server(newValue)}
+    set {_uniqueStorage()._body = .server(newValue)}
   }
 
   public var welcome: Dqlite_WelcomeResponse {
     get {
-      if case .welcome(let v)? = body {return v}
+      if case .welcome(let v)? = _storage._body {return v}
       return Dqlite_WelcomeResponse()
     }
-    set {body = .welcome(newValue)}
+    set {_uniqueStorage()._body = .welcome(newValue)}
   }
 
   public var servers: Dqlite_ServersResponse {
     get {
-      if case .servers(let v)? = body {return v}
+      if case .servers(let v)? = _storage._body {return v}
       return Dqlite_ServersResponse()
     }
-    set {body = .servers(newValue)}
+    set {_uniqueStorage()._body = .servers(newValue)}
   }
 
   public var database: Dqlite_DatabaseResponse {
     get {
-      if case .database(let v)? = body {return v}
+      if case .database(let v)? = _storage._body {return v}
       return Dqlite_DatabaseResponse()
     }
-    set {body = .database(newValue)}
+    set {_uniqueStorage()._body = .database(newValue)}
   }
 
   public var statement: Dqlite_StatementResponse {
     get {
-      if case .statement(let v)? = body {return v}
+      if case .statement(let v)? = _storage._body {return v}
       return Dqlite_StatementResponse()
     }
-    set {body = .statement(newValue)}
+    set {_uniqueStorage()._body = .statement(newValue)}
   }
 
   public var result: Dqlite_ResultResponse {
     get {
-      if case .result(let v)? = body {return v}
+      if case .result(let v)? = _storage._body {return v}
       return Dqlite_ResultResponse()
     }
-    set {body = .result(newValue)}
+    set {_uniqueStorage()._body = .result(newValue)}
   }
 
   public var rows: Dqlite_RowsResponse {
     get {
-      if case .rows(let v)? = body {return v}
+      if case .rows(let v)? = _storage._body {return v}
       return Dqlite_RowsResponse()
     }
-    set {body = .rows(newValue)}
+    set {_uniqueStorage()._body = .rows(newValue)}
   }
 
   public var empty: Dqlite_EmptyResponse {
     get {
-      if case .empty(let v)? = body {return v}
+      if case .empty(let v)? = _storage._body {return v}
       return Dqlite_EmptyResponse()
     }
-    set {body = .empty(newValue)}
+    set {_uniqueStorage()._body = .empty(newValue)}
   }
 
   public var files: Dqlite_FilesResponse {
     get {
-      if case .files(let v)? = body {return v}
+      if case .files(let v)? = _storage._body {return v}
       return Dqlite_FilesResponse()
     }
-    set {body = .files(newValue)}
+    set {_uniqueStorage()._body = .files(newValue)}
   }
 
   public var metadata: Dqlite_MetadataResponse {
     get {
-      if case .metadata(let v)? = body {return v}
+      if case .metadata(let v)? = _storage._body {return v}
       return Dqlite_MetadataResponse()
     }
-    set {body = .metadata(newValue)}
+    set {_uniqueStorage()._body = .metadata(newValue)}
   }
 
   public var status: Dqlite_StatusResponse {
     get {
-      if case .status(let v)? = body {return v}
+      if case .status(let v)? = _storage._body {return v}
       return Dqlite_StatusResponse()
     }
-    set {body = .status(newValue)}
+    set {_uniqueStorage()._body = .status(newValue)}
   }
 
   public var verify: Dqlite_VerifyResponse {
     get {
-      if case .verify(let v)? = body {return v}
+      if case .verify(let v)? = _storage._body {return v}
       return Dqlite_VerifyResponse()
     }
-    set {body = .verify(newValue)}
+    set {_uniqueStorage()._body = .verify(newValue)}
   }
 
   public var listDatabases: Dqlite_ListDatabasesResponse {
     get {
-      if case .listDatabases(let v)? = body {return v}
+      if case .listDatabases(let v)? = _storage._body {return v}
       return Dqlite_ListDatabasesResponse()
     }
-    set {body = .listDatabases(newValue)}
+    set {_uniqueStorage()._body = .listDatabases(newValue)}
   }
 
   public var raiseVersion: Dqlite_RaiseVersionResponse {
     get {
-      if case .raiseVersion(let v)? = body {return v}
+      if case .raiseVersion(let v)? = _storage._body {return v}
       return Dqlite_RaiseVersionResponse()
     }
-    set {body = .raiseVersion(newValue)}
+    set {_uniqueStorage()._body = .raiseVersion(newValue)}
   }
 
   public var listSessions: Dqlite_ListSessionsResponse {
     get {
-      if case .listSessions(let v)? = body {return v}
+      if case .listSessions(let v)? = _storage._body {return v}
       return Dqlite_ListSessionsResponse()
     }
-    set {body = .listSessions(newValue)}
+    set {_uniqueStorage()._body = .listSessions(newValue)}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -736,6 +758,8 @@ public nonisolated struct Dqlite_Response: Sendable {
   }
 
   public init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct Dqlite_BlockedResponse: Sendable {
@@ -815,7 +839,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{4}q\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{4}q\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{3}wants_end\0\u{c}U\u{4}\u{17}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -837,6 +861,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _holdsSnapshot: Bool = false
     var _awaitsChange: Bool = false
     var _acceptsEarlyResponse: Bool = false
+    var _wantsEnd: Bool = false
     var _body: Dqlite_Request.OneOf_Body?
 
       // This property is used as the initial default value for new instances of the type.
@@ -867,6 +892,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _holdsSnapshot = source._holdsSnapshot
       _awaitsChange = source._awaitsChange
       _acceptsEarlyResponse = source._acceptsEarlyResponse
+      _wantsEnd = source._wantsEnd
       _body = source._body
     }
   }
@@ -1373,6 +1399,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 1003: try { try decoder.decodeSingularBoolField(value: &_storage._holdsSnapshot) }()
         case 1004: try { try decoder.decodeSingularBoolField(value: &_storage._awaitsChange) }()
         case 1005: try { try decoder.decodeSingularBoolField(value: &_storage._acceptsEarlyResponse) }()
+        case 1006: try { try decoder.decodeSingularBoolField(value: &_storage._wantsEnd) }()
         default: break
         }
       }
@@ -1595,6 +1622,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if _storage._acceptsEarlyResponse != false {
         try visitor.visitSingularBoolField(value: _storage._acceptsEarlyResponse, fieldNumber: 1005)
       }
+      if _storage._wantsEnd != false {
+        try visitor.visitSingularBoolField(value: _storage._wantsEnd, fieldNumber: 1006)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1623,6 +1653,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._holdsSnapshot != rhs_storage._holdsSnapshot {return false}
         if _storage._awaitsChange != rhs_storage._awaitsChange {return false}
         if _storage._acceptsEarlyResponse != rhs_storage._acceptsEarlyResponse {return false}
+        if _storage._wantsEnd != rhs_storage._wantsEnd {return false}
         if _storage._body != rhs_storage._body {return false}
         return true
       }
@@ -1756,356 +1787,400 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
   public static let protoMessageName: String = _protobuf_package + ".Response"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{2}N\u{4}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{3}list_sessions\0\u{c}T\u{4}\u{18}")
 
+  fileprivate class _StorageClass {
+    var _requestID: UInt64 = 0
+    var _commitIndex: UInt64 = 0
+    var _more: Bool = false
+    var _appliedIndex: UInt64 = 0
+    var _body: Dqlite_Response.OneOf_Body?
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _requestID = source._requestID
+      _commitIndex = source._commitIndex
+      _more = source._more
+      _appliedIndex = source._appliedIndex
+      _body = source._body
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.requestID) }()
-      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.commitIndex) }()
-      case 3: try { try decoder.decodeSingularBoolField(value: &self.more) }()
-      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.appliedIndex) }()
-      case 10: try {
-        var v: Dqlite_BlockedResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .blocked(let m) = current {v = m}
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularUInt64Field(value: &_storage._requestID) }()
+        case 2: try { try decoder.decodeSingularUInt64Field(value: &_storage._commitIndex) }()
+        case 3: try { try decoder.decodeSingularBoolField(value: &_storage._more) }()
+        case 4: try { try decoder.decodeSingularUInt64Field(value: &_storage._appliedIndex) }()
+        case 10: try {
+          var v: Dqlite_BlockedResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .blocked(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .blocked(v)
+          }
+        }()
+        case 11: try {
+          var v: Dqlite_BatchResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .batch(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .batch(v)
+          }
+        }()
+        case 20: try {
+          var v: Dqlite_FailureResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .failure(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .failure(v)
+          }
+        }()
+        case 21: try {
+          var v: Dqlite_ServerResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .server(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .server(v)
+          }
+        }()
+        case 22: try {
+          var v: Dqlite_WelcomeResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .welcome(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .welcome(v)
+          }
+        }()
+        case 23: try {
+          var v: Dqlite_ServersResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .servers(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .servers(v)
+          }
+        }()
+        case 24: try {
+          var v: Dqlite_DatabaseResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .database(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .database(v)
+          }
+        }()
+        case 25: try {
+          var v: Dqlite_StatementResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .statement(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .statement(v)
+          }
+        }()
+        case 26: try {
+          var v: Dqlite_ResultResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .result(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .result(v)
+          }
+        }()
+        case 27: try {
+          var v: Dqlite_RowsResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .rows(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .rows(v)
+          }
+        }()
+        case 28: try {
+          var v: Dqlite_EmptyResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .empty(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .empty(v)
+          }
+        }()
+        case 29: try {
+          var v: Dqlite_FilesResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .files(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .files(v)
+          }
+        }()
+        case 30: try {
+          var v: Dqlite_MetadataResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .metadata(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .metadata(v)
+          }
+        }()
+        case 300: try {
+          var v: Dqlite_StatusResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .status(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .status(v)
+          }
+        }()
+        case 301: try {
+          var v: Dqlite_VerifyResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .verify(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .verify(v)
+          }
+        }()
+        case 302: try {
+          var v: Dqlite_ListDatabasesResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .listDatabases(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .listDatabases(v)
+          }
+        }()
+        case 303: try {
+          var v: Dqlite_RaiseVersionResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .raiseVersion(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .raiseVersion(v)
+          }
+        }()
+        case 304: try {
+          var v: Dqlite_ListSessionsResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .listSessions(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .listSessions(v)
+          }
+        }()
+        default: break
         }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .blocked(v)
-        }
-      }()
-      case 11: try {
-        var v: Dqlite_BatchResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .batch(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .batch(v)
-        }
-      }()
-      case 20: try {
-        var v: Dqlite_FailureResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .failure(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .failure(v)
-        }
-      }()
-      case 21: try {
-        var v: Dqlite_ServerResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .server(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .server(v)
-        }
-      }()
-      case 22: try {
-        var v: Dqlite_WelcomeResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .welcome(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .welcome(v)
-        }
-      }()
-      case 23: try {
-        var v: Dqlite_ServersResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .servers(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .servers(v)
-        }
-      }()
-      case 24: try {
-        var v: Dqlite_DatabaseResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .database(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .database(v)
-        }
-      }()
-      case 25: try {
-        var v: Dqlite_StatementResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .statement(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .statement(v)
-        }
-      }()
-      case 26: try {
-        var v: Dqlite_ResultResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .result(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .result(v)
-        }
-      }()
-      case 27: try {
-        var v: Dqlite_RowsResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .rows(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .rows(v)
-        }
-      }()
-      case 28: try {
-        var v: Dqlite_EmptyResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .empty(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .empty(v)
-        }
-      }()
-      case 29: try {
-        var v: Dqlite_FilesResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .files(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .files(v)
-        }
-      }()
-      case 30: try {
-        var v: Dqlite_MetadataResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .metadata(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .metadata(v)
-        }
-      }()
-      case 300: try {
-        var v: Dqlite_StatusResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .status(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .status(v)
-        }
-      }()
-      case 301: try {
-        var v: Dqlite_VerifyResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .verify(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .verify(v)
-        }
-      }()
-      case 302: try {
-        var v: Dqlite_ListDatabasesResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .listDatabases(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .listDatabases(v)
-        }
-      }()
-      case 303: try {
-        var v: Dqlite_RaiseVersionResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .raiseVersion(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .raiseVersion(v)
-        }
-      }()
-      case 304: try {
-        var v: Dqlite_ListSessionsResponse?
-        var hadOneofValue = false
-        if let current = self.body {
-          hadOneofValue = true
-          if case .listSessions(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.body = .listSessions(v)
-        }
-      }()
-      default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if self.requestID != 0 {
-      try visitor.visitSingularUInt64Field(value: self.requestID, fieldNumber: 1)
-    }
-    if self.commitIndex != 0 {
-      try visitor.visitSingularUInt64Field(value: self.commitIndex, fieldNumber: 2)
-    }
-    if self.more != false {
-      try visitor.visitSingularBoolField(value: self.more, fieldNumber: 3)
-    }
-    if self.appliedIndex != 0 {
-      try visitor.visitSingularUInt64Field(value: self.appliedIndex, fieldNumber: 4)
-    }
-    switch self.body {
-    case .blocked?: try {
-      guard case .blocked(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
-    }()
-    case .batch?: try {
-      guard case .batch(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
-    }()
-    case .failure?: try {
-      guard case .failure(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
-    }()
-    case .server?: try {
-      guard case .server(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 21)
-    }()
-    case .welcome?: try {
-      guard case .welcome(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 22)
-    }()
-    case .servers?: try {
-      guard case .servers(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 23)
-    }()
-    case .database?: try {
-      guard case .database(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 24)
-    }()
-    case .statement?: try {
-      guard case .statement(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 25)
-    }()
-    case .result?: try {
-      guard case .result(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 26)
-    }()
-    case .rows?: try {
-      guard case .rows(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 27)
-    }()
-    case .empty?: try {
-      guard case .empty(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 28)
-    }()
-    case .files?: try {
-      guard case .files(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 29)
-    }()
-    case .metadata?: try {
-      guard case .metadata(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 30)
-    }()
-    case .status?: try {
-      guard case .status(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 300)
-    }()
-    case .verify?: try {
-      guard case .verify(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 301)
-    }()
-    case .listDatabases?: try {
-      guard case .listDatabases(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 302)
-    }()
-    case .raiseVersion?: try {
-      guard case .raiseVersion(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 303)
-    }()
-    case .listSessions?: try {
-      guard case .listSessions(let v)? = self.body else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 304)
-    }()
-    case nil: break
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if _storage._requestID != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._requestID, fieldNumber: 1)
+      }
+      if _storage._commitIndex != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._commitIndex, fieldNumber: 2)
+      }
+      if _storage._more != false {
+        try visitor.visitSingularBoolField(value: _storage._more, fieldNumber: 3)
+      }
+      if _storage._appliedIndex != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._appliedIndex, fieldNumber: 4)
+      }
+      switch _storage._body {
+      case .blocked?: try {
+        guard case .blocked(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+      }()
+      case .batch?: try {
+        guard case .batch(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
+      }()
+      case .failure?: try {
+        guard case .failure(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
+      }()
+      case .server?: try {
+        guard case .server(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 21)
+      }()
+      case .welcome?: try {
+        guard case .welcome(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 22)
+      }()
+      case .servers?: try {
+        guard case .servers(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 23)
+      }()
+      case .database?: try {
+        guard case .database(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 24)
+      }()
+      case .statement?: try {
+        guard case .statement(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 25)
+      }()
+      case .result?: try {
+        guard case .result(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 26)
+      }()
+      case .rows?: try {
+        guard case .rows(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 27)
+      }()
+      case .empty?: try {
+        guard case .empty(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 28)
+      }()
+      case .files?: try {
+        guard case .files(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 29)
+      }()
+      case .metadata?: try {
+        guard case .metadata(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 30)
+      }()
+      case .status?: try {
+        guard case .status(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 300)
+      }()
+      case .verify?: try {
+        guard case .verify(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 301)
+      }()
+      case .listDatabases?: try {
+        guard case .listDatabases(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 302)
+      }()
+      case .raiseVersion?: try {
+        guard case .raiseVersion(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 303)
+      }()
+      case .listSessions?: try {
+        guard case .listSessions(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 304)
+      }()
+      case nil: break
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_Response, rhs: Dqlite_Response) -> Bool {
-    if lhs.requestID != rhs.requestID {return false}
-    if lhs.commitIndex != rhs.commitIndex {return false}
-    if lhs.more != rhs.more {return false}
-    if lhs.appliedIndex != rhs.appliedIndex {return false}
-    if lhs.body != rhs.body {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._requestID != rhs_storage._requestID {return false}
+        if _storage._commitIndex != rhs_storage._commitIndex {return false}
+        if _storage._more != rhs_storage._more {return false}
+        if _storage._appliedIndex != rhs_storage._appliedIndex {return false}
+        if _storage._body != rhs_storage._body {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

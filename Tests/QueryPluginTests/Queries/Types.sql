@@ -57,3 +57,15 @@ INSERT INTO budget (spent, cents) VALUES (:spent, :cents);
 -- scan: ok
 -- param: limit Decimal standard
 SELECT cents FROM budget WHERE spent + 10 <= :limit ORDER BY cents;
+
+-- name: compareForms :one
+-- param: amount Decimal
+-- param: limit Decimal?
+-- param: amounts Decimal
+-- param: id UUID
+-- param: ids [UUID] json
+-- param: at Date
+-- param: json String
+-- scan: ok
+SELECT 3 + 4 < :amount AS less, 3 + 4 = :limit AS equal, 3 + 4 IN (:amounts) AS listed, :json ->> 'id' = :id AS same,
+    :json ->> 'at' > :at AS later, (SELECT count(*) FROM account WHERE id IN (SELECT value FROM json_each(:ids))) AS found;

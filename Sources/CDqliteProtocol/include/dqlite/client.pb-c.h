@@ -51,6 +51,7 @@ typedef struct Dqlite__TransferRequest Dqlite__TransferRequest;
 typedef struct Dqlite__DescribeRequest Dqlite__DescribeRequest;
 typedef struct Dqlite__WeightRequest Dqlite__WeightRequest;
 typedef struct Dqlite__FailureResponse Dqlite__FailureResponse;
+typedef struct Dqlite__StatementEnd Dqlite__StatementEnd;
 typedef struct Dqlite__ServerResponse Dqlite__ServerResponse;
 typedef struct Dqlite__LegacyServerResponse Dqlite__LegacyServerResponse;
 typedef struct Dqlite__WelcomeResponse Dqlite__WelcomeResponse;
@@ -578,32 +579,32 @@ struct  Dqlite__ClusterRequest
   /*
    * Stands for RaiseVersionRequest.
    */
-  protobuf_c_boolean raise_version;
+  protobuf_c_boolean raise_version PROTOBUF_C__DEPRECATED;
   /*
    * Stands for VerifyRequest.
    */
-  protobuf_c_boolean reports_copy;
+  protobuf_c_boolean reports_copy PROTOBUF_C__DEPRECATED;
   /*
    * With `reports_copy`: the `index` of VerifyRequest.
    */
-  uint64_t copy_index;
+  uint64_t copy_index PROTOBUF_C__DEPRECATED;
   /*
    * With `reports_copy`: `reads_pages` of VerifyRequest.
    */
-  protobuf_c_boolean reads_pages;
+  protobuf_c_boolean reads_pages PROTOBUF_C__DEPRECATED;
   /*
    * Stands for ListDatabasesRequest.
    */
-  protobuf_c_boolean lists_databases;
+  protobuf_c_boolean lists_databases PROTOBUF_C__DEPRECATED;
   /*
    * Stands for StatusRequest.
    */
-  protobuf_c_boolean reports_status;
+  protobuf_c_boolean reports_status PROTOBUF_C__DEPRECATED;
   /*
    * One piece stands for UploadRequest.
    */
-  size_t n_uploads;
-  Dqlite__Upload **uploads;
+  size_t n_uploads PROTOBUF_C__DEPRECATED;
+  Dqlite__Upload **uploads PROTOBUF_C__DEPRECATED;
 };
 #define DQLITE__CLUSTER_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_request__descriptor) \
@@ -854,6 +855,12 @@ struct  Dqlite__WeightRequest
     , 0 }
 
 
+typedef enum {
+  DQLITE__FAILURE_RESPONSE__OPTIONAL_END__NOT_SET = 0,
+  DQLITE__FAILURE_RESPONSE__OPTIONAL_END_END = 9
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FAILURE_RESPONSE__OPTIONAL_END__CASE)
+} Dqlite__FailureResponse__OptionalEndCase;
+
 /*
  * The request failed.
  */
@@ -895,10 +902,46 @@ struct  Dqlite__FailureResponse
    * of SQLite, of triggers, and of an application's functions can quote both. Older nodes never set this field.
    */
   protobuf_c_boolean is_safe_to_log;
+  Dqlite__FailureResponse__OptionalEndCase optional_end_case;
+  union {
+    Dqlite__StatementEnd *end;
+  };
 };
 #define DQLITE__FAILURE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__failure_response__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0 }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0, DQLITE__FAILURE_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
+
+
+/*
+ * What a request with SQL has done, so that clients need not infer that from the SQL.
+ */
+struct  Dqlite__StatementEnd
+{
+  ProtobufCMessage base;
+  /*
+   * Whether the session has an open transaction now.
+   */
+  protobuf_c_boolean in_transaction;
+  /*
+   * Whether the request has committed a write or a transaction. After a failure, `outcome` says whether that lasts.
+   */
+  protobuf_c_boolean has_committed;
+  /*
+   * In a RowsResponse: whether the statement is an INSERT, UPDATE, or DELETE. Only then the next fields are set.
+   */
+  protobuf_c_boolean changes_rows;
+  /*
+   * The result of `sqlite3_last_insert_rowid`.
+   */
+  int64_t last_insert_rowid;
+  /*
+   * The result of `sqlite3_changes`.
+   */
+  uint64_t rows_affected;
+};
+#define DQLITE__STATEMENT_END__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__statement_end__descriptor) \
+    , 0, 0, 0, 0, 0 }
 
 
 /*
@@ -993,30 +1036,30 @@ struct  Dqlite__ServersResponse
   /*
    * Deprecated. For `raise_version`: the version of the cluster. Zero if the node is too old to raise it.
    */
-  uint64_t version;
+  uint64_t version PROTOBUF_C__DEPRECATED;
   /*
    * Deprecated. For `reports_copy`: one report, or none if the node is too old for it.
    */
-  size_t n_copies;
-  Dqlite__CopyReport **copies;
+  size_t n_copies PROTOBUF_C__DEPRECATED;
+  Dqlite__CopyReport **copies PROTOBUF_C__DEPRECATED;
   /*
    * Deprecated. For `lists_databases`: whether the node is new enough for it.
    */
-  protobuf_c_boolean lists_databases;
+  protobuf_c_boolean lists_databases PROTOBUF_C__DEPRECATED;
   /*
    * Deprecated. For `lists_databases`: the names.
    */
-  size_t n_databases;
-  char **databases;
+  size_t n_databases PROTOBUF_C__DEPRECATED;
+  char **databases PROTOBUF_C__DEPRECATED;
   /*
    * Deprecated. For `reports_status`: one report, or none if the node is too old for it.
    */
-  size_t n_reports;
-  Dqlite__NodeReport **reports;
+  size_t n_reports PROTOBUF_C__DEPRECATED;
+  Dqlite__NodeReport **reports PROTOBUF_C__DEPRECATED;
   /*
    * Deprecated. For `uploads`: whether the node is new enough for it.
    */
-  protobuf_c_boolean accepts_upload;
+  protobuf_c_boolean accepts_upload PROTOBUF_C__DEPRECATED;
 };
 #define DQLITE__SERVERS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__servers_response__descriptor) \
@@ -1524,11 +1567,11 @@ struct  Dqlite__DatabaseResponse
   /*
    * Deprecated. Stands for FEATURE_SHARED_CONNECTIONS.
    */
-  protobuf_c_boolean shares_connections;
+  protobuf_c_boolean shares_connections PROTOBUF_C__DEPRECATED;
   /*
    * Deprecated. Stands for FEATURE_LOCAL_READS, and says that the node knows `awaits_change` of Request.
    */
-  protobuf_c_boolean serves_local_reads;
+  protobuf_c_boolean serves_local_reads PROTOBUF_C__DEPRECATED;
   /*
    * The features of the node.
    */
@@ -1569,6 +1612,12 @@ struct  Dqlite__StatementResponse
     , 0, 0, 0, 0 }
 
 
+typedef enum {
+  DQLITE__RESULT_RESPONSE__OPTIONAL_END__NOT_SET = 0,
+  DQLITE__RESULT_RESPONSE__OPTIONAL_END_END = 3
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__RESULT_RESPONSE__OPTIONAL_END__CASE)
+} Dqlite__ResultResponse__OptionalEndCase;
+
 /*
  * The response to ExecRequest and ExecSQLRequest. Both values come from the SQLite connection, so a statement that does
  * not change them leaves the values of an earlier statement.
@@ -1584,11 +1633,21 @@ struct  Dqlite__ResultResponse
    * The result of `sqlite3_changes`.
    */
   uint64_t rows_affected;
+  Dqlite__ResultResponse__OptionalEndCase optional_end_case;
+  union {
+    Dqlite__StatementEnd *end;
+  };
 };
 #define DQLITE__RESULT_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__result_response__descriptor) \
-    , 0, 0 }
+    , 0, 0, DQLITE__RESULT_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
 
+
+typedef enum {
+  DQLITE__ROWS_RESPONSE__OPTIONAL_END__NOT_SET = 0,
+  DQLITE__ROWS_RESPONSE__OPTIONAL_END_END = 5
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__ROWS_RESPONSE__OPTIONAL_END__CASE)
+} Dqlite__RowsResponse__OptionalEndCase;
 
 /*
  * A part of a query result. In the dqlite encoding, every part repeats the column names. In the protobuf encoding, only
@@ -1620,10 +1679,14 @@ struct  Dqlite__RowsResponse
    */
   size_t n_declared_types;
   ProtobufCBinaryData *declared_types;
+  Dqlite__RowsResponse__OptionalEndCase optional_end_case;
+  union {
+    Dqlite__StatementEnd *end;
+  };
 };
 #define DQLITE__ROWS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__rows_response__descriptor) \
-    , 0,NULL, 0,NULL, 0, 0,NULL }
+    , 0,NULL, 0,NULL, 0, 0,NULL, DQLITE__ROWS_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
 
 
 /*
@@ -2367,6 +2430,25 @@ Dqlite__FailureResponse *
 void   dqlite__failure_response__free_unpacked
                      (Dqlite__FailureResponse *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__StatementEnd methods */
+void   dqlite__statement_end__init
+                     (Dqlite__StatementEnd         *message);
+size_t dqlite__statement_end__get_packed_size
+                     (const Dqlite__StatementEnd   *message);
+size_t dqlite__statement_end__pack
+                     (const Dqlite__StatementEnd   *message,
+                      uint8_t             *out);
+size_t dqlite__statement_end__pack_to_buffer
+                     (const Dqlite__StatementEnd   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__StatementEnd *
+       dqlite__statement_end__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__statement_end__free_unpacked
+                     (Dqlite__StatementEnd *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__ServerResponse methods */
 void   dqlite__server_response__init
                      (Dqlite__ServerResponse         *message);
@@ -2968,6 +3050,9 @@ typedef void (*Dqlite__WeightRequest_Closure)
 typedef void (*Dqlite__FailureResponse_Closure)
                  (const Dqlite__FailureResponse *message,
                   void *closure_data);
+typedef void (*Dqlite__StatementEnd_Closure)
+                 (const Dqlite__StatementEnd *message,
+                  void *closure_data);
 typedef void (*Dqlite__ServerResponse_Closure)
                  (const Dqlite__ServerResponse *message,
                   void *closure_data);
@@ -3090,6 +3175,7 @@ extern const ProtobufCMessageDescriptor dqlite__transfer_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__describe_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__weight_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__failure_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__statement_end__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__server_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__legacy_server_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__welcome_response__descriptor;

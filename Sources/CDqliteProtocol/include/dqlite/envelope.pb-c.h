@@ -161,7 +161,7 @@ struct  Dqlite__Request
    * Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this `after`
    * and the exactly-once numbers of the envelope.
    */
-  uint64_t resolve_after;
+  uint64_t resolve_after PROTOBUF_C__DEPRECATED;
   /*
    * Ignored.
    */
@@ -187,13 +187,17 @@ struct  Dqlite__Request
   /*
    * Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
    */
-  protobuf_c_boolean awaits_change;
+  protobuf_c_boolean awaits_change PROTOBUF_C__DEPRECATED;
   /*
    * While the session's transaction holds the write lock, the response may show earlier transactions that are not
    * committed yet. Act on it only after a later request of the session without this field, such as COMMIT or ROLLBACK,
    * has succeeded or failed with Failure 1.
    */
   protobuf_c_boolean accepts_early_response;
+  /*
+   * Asks for the field `end` in the last response to a statement. Older nodes ignore this.
+   */
+  protobuf_c_boolean wants_end;
   Dqlite__Request__BodyCase body_case;
   union {
     /*
@@ -248,7 +252,7 @@ struct  Dqlite__Request
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*

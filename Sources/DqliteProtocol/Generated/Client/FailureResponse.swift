@@ -24,6 +24,8 @@ public struct FailureResponse: Hashable, Sendable {
     /// messages of SQLite, of triggers, and of an application's functions can quote both. Older nodes never set this
     /// field.
     public var isSafeToLog: Bool = false
+    /// If the request has set `wants_end`, and has reached its session.
+    public var end: StatementEnd? = nil
 
     @inlinable
     public init(
@@ -72,6 +74,9 @@ extension FailureResponse: DqliteMessage {
         if self.isSafeToLog {
             throw WireEncodingError(.protobufOnly, field: "FailureResponse.isSafeToLog")
         }
+        if self.end != nil {
+            throw WireEncodingError(.protobufOnly, field: "FailureResponse.end")
+        }
         size &+= try dqliteTextSize(self.message, field: "FailureResponse.message")
         return size
     }
@@ -92,6 +97,7 @@ extension FailureResponse: DqliteMessage {
         self.unknownRequest = false
         self.failedStatement = 0
         self.isSafeToLog = false
+        self.end = nil
     }
 
     @inlinable
@@ -103,6 +109,7 @@ extension FailureResponse: DqliteMessage {
         message.unknownRequest = false
         message.failedStatement = 0
         message.isSafeToLog = false
+        message.end = nil
         return message
     }
 }
@@ -121,6 +128,7 @@ extension FailureResponse: ProtobufMessage {
         if self.unknownRequest { size &+= 2 }
         if self.failedStatement != 0 { size &+= 1 &+ varintSize(self.failedStatement) }
         if self.isSafeToLog { size &+= 2 }
+        if let value = self.end { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         return size
     }
 
@@ -134,6 +142,7 @@ extension FailureResponse: ProtobufMessage {
         if self.unknownRequest { writer.varint(1, key: ProtobufKey.unknownRequest) }
         if self.failedStatement != 0 { writer.varint(self.failedStatement, key: ProtobufKey.failedStatement) }
         if self.isSafeToLog { writer.varint(1, key: ProtobufKey.isSafeToLog) }
+        if let value = self.end { writer.message(value, key: ProtobufKey.end) }
     }
 
     @inlinable
@@ -150,6 +159,7 @@ extension FailureResponse: ProtobufMessage {
             case ProtobufKey.unknownRequest: self.unknownRequest = try reader.varint() != 0
             case ProtobufKey.failedStatement: self.failedStatement = try reader.varint()
             case ProtobufKey.isSafeToLog: self.isSafeToLog = try reader.varint() != 0
+            case ProtobufKey.end: self.end = try reader.nestedMessage(after: self.end) as StatementEnd
             default: try reader.skip(key)
             }
         }
@@ -167,5 +177,6 @@ extension FailureResponse {
         @inlinable public static var unknownRequest: UInt32 { 48 }
         @inlinable public static var failedStatement: UInt32 { 56 }
         @inlinable public static var isSafeToLog: UInt32 { 64 }
+        @inlinable public static var end: UInt32 { 74 }
     }
 }

@@ -9,6 +9,8 @@ public struct ResultResponse: Hashable, Sendable {
     public var lastInsertRowID: Int64
     /// The result of `sqlite3_changes`.
     public var rowsAffected: UInt64
+    /// If the request has set `wants_end`.
+    public var end: StatementEnd? = nil
 
     @inlinable
     public init(lastInsertRowID: Int64 = 0, rowsAffected: UInt64 = 0) {
@@ -31,7 +33,10 @@ extension ResultResponse: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        16
+        if self.end != nil {
+            throw WireEncodingError(.protobufOnly, field: "ResultResponse.end")
+        }
+        return 16
     }
 
     @inlinable
@@ -44,6 +49,14 @@ extension ResultResponse: DqliteMessage {
     public init(dqlite reader: inout WordReader, revision: UInt8) throws(WireError) {
         self.lastInsertRowID = Int64(bitPattern: try reader.word())
         self.rowsAffected = try reader.word()
+        self.end = nil
+    }
+
+    @inlinable
+    public func reduced(to revision: UInt8) -> Self {
+        var message = self
+        message.end = nil
+        return message
     }
 }
 
@@ -55,6 +68,7 @@ extension ResultResponse: ProtobufMessage {
         var size = 0
         if self.lastInsertRowID != 0 { size &+= 1 &+ varintSize(UInt64(bitPattern: self.lastInsertRowID)) }
         if self.rowsAffected != 0 { size &+= 1 &+ varintSize(self.rowsAffected) }
+        if let value = self.end { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         return size
     }
 
@@ -64,6 +78,7 @@ extension ResultResponse: ProtobufMessage {
             writer.varint(UInt64(bitPattern: self.lastInsertRowID), key: ProtobufKey.lastInsertRowID)
         }
         if self.rowsAffected != 0 { writer.varint(self.rowsAffected, key: ProtobufKey.rowsAffected) }
+        if let value = self.end { writer.message(value, key: ProtobufKey.end) }
     }
 
     @inlinable
@@ -73,6 +88,7 @@ extension ResultResponse: ProtobufMessage {
             switch key {
             case ProtobufKey.lastInsertRowID: self.lastInsertRowID = Int64(bitPattern: try reader.varint())
             case ProtobufKey.rowsAffected: self.rowsAffected = try reader.varint()
+            case ProtobufKey.end: self.end = try reader.nestedMessage(after: self.end) as StatementEnd
             default: try reader.skip(key)
             }
         }
@@ -84,5 +100,6 @@ extension ResultResponse {
     public enum ProtobufKey {
         @inlinable public static var lastInsertRowID: UInt32 { 8 }
         @inlinable public static var rowsAffected: UInt32 { 16 }
+        @inlinable public static var end: UInt32 { 26 }
     }
 }

@@ -18,6 +18,9 @@ public struct RowsResponse: Hashable, Sendable {
     /// The declared type of each column, if the request has set `wants_declared_types`. It is empty for a column
     /// without one, such as an expression. The first part contains this field, before the values.
     public var declaredTypes: [String] = []
+    /// In the last part, if the request has set `wants_end`. A batch has none, and nor has a read outside of
+    /// transactions.
+    public var end: StatementEnd? = nil
 
     @inlinable
     public init(columns: [String] = [], values: [Value] = [], more: Bool = false) {
@@ -45,6 +48,9 @@ extension RowsResponse: DqliteMessage {
         if !self.declaredTypes.isEmpty {
             throw WireEncodingError(.protobufOnly, field: "RowsResponse.declaredTypes")
         }
+        if self.end != nil {
+            throw WireEncodingError(.protobufOnly, field: "RowsResponse.end")
+        }
         for element in self.columns { size &+= try dqliteTextSize(element, field: "RowsResponse.columns") }
         size &+= try dqliteRowsSize(
             self.values, columnCount: self.columns.count, field: "RowsResponse.values")
@@ -70,12 +76,14 @@ extension RowsResponse: DqliteMessage {
         guard end == dqliteRowsDone || end == dqliteRowsPart else { throw reader.error(.invalidValue) }
         self.more = end == dqliteRowsPart
         self.declaredTypes = []
+        self.end = nil
     }
 
     @inlinable
     public func reduced(to revision: UInt8) -> Self {
         var message = self
         message.declaredTypes = []
+        message.end = nil
         return message
     }
 }
@@ -90,6 +98,7 @@ extension RowsResponse: ProtobufMessage {
         for element in self.values { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         if self.more { size &+= 2 }
         for element in self.declaredTypes { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
+        if let value = self.end { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         return size
     }
 
@@ -102,6 +111,7 @@ extension RowsResponse: ProtobufMessage {
         }
         if self.more { writer.varint(1, key: ProtobufKey.more) }
         for element in self.declaredTypes { writer.string(element, key: ProtobufKey.declaredTypes) }
+        if let value = self.end { writer.message(value, key: ProtobufKey.end) }
     }
 
     @inlinable
@@ -119,6 +129,7 @@ extension RowsResponse: ProtobufMessage {
             case ProtobufKey.declaredTypes:
                 reader.reserveCapacity(of: &self.declaredTypes, key: key)
                 self.declaredTypes.append(try reader.string())
+            case ProtobufKey.end: self.end = try reader.nestedMessage(after: self.end) as StatementEnd
             default: try reader.skip(key)
             }
         }
@@ -132,5 +143,6 @@ extension RowsResponse {
         @inlinable public static var values: UInt32 { 18 }
         @inlinable public static var more: UInt32 { 24 }
         @inlinable public static var declaredTypes: UInt32 { 34 }
+        @inlinable public static var end: UInt32 { 42 }
     }
 }

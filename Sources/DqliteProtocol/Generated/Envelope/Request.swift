@@ -220,6 +220,8 @@ public struct Request: Hashable, Sendable {
     /// committed yet. Act on it only after a later request of the session without this field, such as COMMIT or
     /// ROLLBACK, has succeeded or failed with Failure 1.
     public var acceptsEarlyResponse: Bool = false
+    /// Asks for the field `end` in the last response to a statement. Older nodes ignore this.
+    public var wantsEnd: Bool = false
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
     @usableFromInline package var anyBody: AnyBody?
@@ -283,6 +285,7 @@ extension Request: ProtobufMessage {
         if self.holdsSnapshot { size &+= 3 }
         if self.awaitsChange { size &+= 3 }
         if self.acceptsEarlyResponse { size &+= 3 }
+        if self.wantsEnd { size &+= 3 }
         size &+= self.anyBody?.protobufFieldSize ?? 0
         return size
     }
@@ -318,6 +321,7 @@ extension Request: ProtobufMessage {
         if self.holdsSnapshot { writer.varint(1, key: ProtobufKey.holdsSnapshot) }
         if self.awaitsChange { writer.varint(1, key: ProtobufKey.awaitsChange) }
         if self.acceptsEarlyResponse { writer.varint(1, key: ProtobufKey.acceptsEarlyResponse) }
+        if self.wantsEnd { writer.varint(1, key: ProtobufKey.wantsEnd) }
         self.anyBody?.encodeProtobufField(into: &writer)
     }
 
@@ -346,6 +350,7 @@ extension Request: ProtobufMessage {
             case ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
             case ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             case ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
+            case ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
             default:
                 if let member = try AnyBody(protobuf: &reader, key: key, after: self.anyBody) {
                     self.anyBody = member
@@ -379,6 +384,7 @@ extension Request {
         @inlinable public static var holdsSnapshot: UInt32 { 8024 }
         @inlinable public static var awaitsChange: UInt32 { 8032 }
         @inlinable public static var acceptsEarlyResponse: UInt32 { 8040 }
+        @inlinable public static var wantsEnd: UInt32 { 8048 }
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }

@@ -55,6 +55,8 @@ public struct RequestHeader: Hashable, Sendable {
     /// committed yet. Act on it only after a later request of the session without this field, such as COMMIT or
     /// ROLLBACK, has succeeded or failed with Failure 1.
     public var acceptsEarlyResponse: Bool = false
+    /// Asks for the field `end` in the last response to a statement. Older nodes ignore this.
+    public var wantsEnd: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     @usableFromInline package var anyKind: AnyRequestKind?
     /// The kind of the body, or `nil` if it is none of these kinds.
@@ -97,6 +99,7 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
             case Request.ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             case Request.ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
+            case Request.ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
             default:
                 if let kind = AnyRequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
@@ -139,6 +142,7 @@ public struct RequestHeader: Hashable, Sendable {
         self.holdsSnapshot = envelope.holdsSnapshot
         self.awaitsChange = envelope.awaitsChange
         self.acceptsEarlyResponse = envelope.acceptsEarlyResponse
+        self.wantsEnd = envelope.wantsEnd
         self.anyKind = anyKind
     }
 }

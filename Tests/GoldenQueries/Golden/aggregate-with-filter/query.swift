@@ -33,6 +33,7 @@ extension DqliteQueryable {
                 FROM book GROUP BY author HAVING count(*) > :minimum
                 """, isReadOnly: true)
         query.bindings.append(minimum)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -48,6 +49,7 @@ extension DqliteBatch {
                 FROM book GROUP BY author HAVING count(*) > :minimum
                 """, isReadOnly: true)
         query.bindings.append(minimum)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

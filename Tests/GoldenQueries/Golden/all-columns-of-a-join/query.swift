@@ -61,6 +61,7 @@ extension DqliteQueryable {
                 SELECT b.id, b.title, b.author, b.translator, b.price, b.pages, b.cover, b.in_print, b.added, a.name AS author_name FROM book AS b JOIN author a ON a.id = b.author WHERE a.id = :author
                 """, isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -75,6 +76,7 @@ extension DqliteBatch {
                 SELECT b.id, b.title, b.author, b.translator, b.price, b.pages, b.cover, b.in_print, b.added, a.name AS author_name FROM book AS b JOIN author a ON a.id = b.author WHERE a.id = :author
                 """, isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

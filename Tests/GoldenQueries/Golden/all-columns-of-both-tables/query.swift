@@ -35,6 +35,7 @@ extension DqliteQueryable {
                 SELECT tag.book, tag.name, b.id, b.title FROM tag JOIN (SELECT id, title FROM book) AS b ON b.id = tag.book WHERE tag.book = :book
                 """, isReadOnly: true)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -49,6 +50,7 @@ extension DqliteBatch {
                 SELECT tag.book, tag.name, b.id, b.title FROM tag JOIN (SELECT id, title FROM book) AS b ON b.id = tag.book WHERE tag.book = :book
                 """, isReadOnly: true)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

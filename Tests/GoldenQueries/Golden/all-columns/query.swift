@@ -58,6 +58,7 @@ extension DqliteQueryable {
                 SELECT id, title, author, translator, price, pages, cover, in_print, added FROM book WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -72,6 +73,7 @@ extension DqliteBatch {
                 SELECT id, title, author, translator, price, pages, cover, in_print, added FROM book WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

@@ -30,6 +30,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(minimum)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -45,6 +46,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(minimum)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -55,6 +55,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(title)
         query.bindings.append(due)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -72,6 +73,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(title)
         query.bindings.append(due)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -84,6 +86,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO note (title, due) VALUES (? || '!', ?)", isReadOnly: false)
         query.bindings.append(title)
         query.bindings.append(due)
+        query.sendsSQLUnchanged = true
         let result = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
         return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
@@ -99,6 +102,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO note (title, due) VALUES (? || '!', ?)", isReadOnly: false)
         query.bindings.append(parameter1)
         query.bindings.append(parameter2)
+        query.sendsSQLUnchanged = true
         let result = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
         return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
@@ -114,6 +118,7 @@ extension DqliteQueryable {
             bindings.append(row.title)
             bindings.append(row.due)
         }
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -130,6 +135,7 @@ extension DqliteQueryable {
             bindings.append(row.title)
             bindings.append(row.due)
         }
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -145,6 +151,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(due)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -162,6 +169,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(due)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -179,6 +187,7 @@ extension DqliteBatch {
                 """, isReadOnly: false)
         query.bindings.append(title)
         query.bindings.append(due)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.record() }
     }
@@ -192,6 +201,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO note (title, due) VALUES (? || '!', ?)", isReadOnly: false)
         query.bindings.append(title)
         query.bindings.append(due)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
     }
@@ -207,6 +217,7 @@ extension DqliteBatch {
             bindings.append(row.title)
             bindings.append(row.due)
         }
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -223,6 +234,7 @@ extension DqliteBatch {
                 """, isReadOnly: false)
         query.bindings.append(due)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

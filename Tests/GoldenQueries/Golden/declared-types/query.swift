@@ -32,6 +32,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DeclaredTypesRow? {
         var query = DqliteQuery(unsafeSQL: "SELECT price, sold, size, tax FROM item WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -43,6 +44,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<DeclaredTypesRow?> {
         var query = DqliteQuery(unsafeSQL: "SELECT price, sold, size, tax FROM item WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

@@ -35,6 +35,7 @@ extension DqliteQueryable {
                 DELETE FROM loan WHERE book = :book RETURNING reader, due
                 """, isReadOnly: false)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -51,6 +52,7 @@ extension DqliteBatch {
                 DELETE FROM loan WHERE book = :book RETURNING reader, due
                 """, isReadOnly: false)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

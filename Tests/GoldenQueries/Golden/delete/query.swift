@@ -11,6 +11,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> Int {
         var query = DqliteQuery(unsafeSQL: "DELETE FROM book WHERE id = :id", isReadOnly: false)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -24,6 +25,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(unsafeSQL: "DELETE FROM book WHERE id = :id", isReadOnly: false)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

@@ -19,6 +19,7 @@ extension DqliteQueryable {
                 FROM book WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.value(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -39,6 +40,7 @@ extension DqliteBatch {
                 FROM book WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.value() }
     }

@@ -26,6 +26,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> TeamsOfMatchRow {
         var query = DqliteQuery(unsafeSQL: "SELECT home, guest FROM match WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -37,6 +38,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<TeamsOfMatchRow> {
         var query = DqliteQuery(unsafeSQL: "SELECT home, guest FROM match WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }

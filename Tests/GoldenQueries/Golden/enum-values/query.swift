@@ -31,6 +31,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(priority)
         query.bindings.append(size)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -48,6 +49,7 @@ extension DqliteBatch {
                 """, isReadOnly: false)
         query.bindings.append(priority)
         query.bindings.append(size)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.record() }
     }

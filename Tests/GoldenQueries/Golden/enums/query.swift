@@ -32,6 +32,7 @@ extension DqliteQueryable {
                 SELECT id, state, priority FROM ticket WHERE state = :state
                 """, isReadOnly: true)
         query.bindings.append(state)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -46,6 +47,7 @@ extension DqliteBatch {
                 SELECT id, state, priority FROM ticket WHERE state = :state
                 """, isReadOnly: true)
         query.bindings.append(state)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

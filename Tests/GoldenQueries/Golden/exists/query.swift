@@ -13,6 +13,7 @@ extension DqliteQueryable {
                 SELECT EXISTS (SELECT * FROM book WHERE author = :author)
                 """, isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return try await self.value(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -27,6 +28,7 @@ extension DqliteBatch {
                 SELECT EXISTS (SELECT * FROM book WHERE author = :author)
                 """, isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.value() }
     }

@@ -68,6 +68,7 @@ extension DqliteQueryable {
                 FROM book
                 """, isReadOnly: true)
         query.bindings.append(divisor)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -85,6 +86,7 @@ extension DqliteBatch {
                 FROM book
                 """, isReadOnly: true)
         query.bindings.append(divisor)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

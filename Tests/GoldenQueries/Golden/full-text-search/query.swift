@@ -32,6 +32,7 @@ extension DqliteQueryable {
                 SELECT book, highlight(page, 1, '<', '>') AS text, rank FROM page WHERE page MATCH :words ORDER BY rank
                 """, isReadOnly: true)
         query.bindings.append(words)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -46,6 +47,7 @@ extension DqliteBatch {
                 SELECT book, highlight(page, 1, '<', '>') AS text, rank FROM page WHERE page MATCH :words ORDER BY rank
                 """, isReadOnly: true)
         query.bindings.append(words)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -11,6 +11,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id IN (:first, :second)", isReadOnly: true)
         query.bindings.append(first)
         query.bindings.append(second)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -26,6 +27,7 @@ extension DqliteQueryable {
         query.bindings.append(first)
         query.bindings.append(second)
         query.bindings.append(third)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -38,6 +40,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id IN (:first, :second)", isReadOnly: true)
         query.bindings.append(first)
         query.bindings.append(second)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -53,6 +56,7 @@ extension DqliteBatch {
         query.bindings.append(first)
         query.bindings.append(second)
         query.bindings.append(third)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

@@ -15,6 +15,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(tag)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -32,6 +33,7 @@ extension DqliteBatch {
                 """, isReadOnly: false)
         query.bindings.append(tag)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

@@ -19,6 +19,7 @@ extension DqliteQueryable {
             bindings.append(row.born)
         }
         query.sql += " RETURNING id"
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -36,6 +37,7 @@ extension DqliteBatch {
             bindings.append(row.born)
         }
         query.sql += " RETURNING id"
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.values() }
     }

@@ -13,6 +13,7 @@ extension DqliteQueryable {
             bindings.append(row.book)
             bindings.append(row.name)
         }
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -29,6 +30,7 @@ extension DqliteBatch {
             bindings.append(row.book)
             bindings.append(row.name)
         }
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

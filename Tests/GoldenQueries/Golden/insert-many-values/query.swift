@@ -14,6 +14,7 @@ extension DqliteQueryable {
             bindings.append(row)
         }
         query.sql += " ON CONFLICT DO NOTHING"
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -30,6 +31,7 @@ extension DqliteBatch {
             bindings.append(row)
         }
         query.sql += " ON CONFLICT DO NOTHING"
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

@@ -15,6 +15,7 @@ extension DqliteQueryable {
         }
         query.sql += " ON CONFLICT (id) DO UPDATE SET name = :other"
         query.bindings.append(other)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -33,6 +34,7 @@ extension DqliteBatch {
         }
         query.sql += " ON CONFLICT (id) DO UPDATE SET name = :other"
         query.bindings.append(other)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

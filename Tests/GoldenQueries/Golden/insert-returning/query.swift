@@ -61,6 +61,7 @@ extension DqliteQueryable {
         query.bindings.append(title)
         query.bindings.append(author)
         query.bindings.append(price)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -79,6 +80,7 @@ extension DqliteBatch {
         query.bindings.append(title)
         query.bindings.append(author)
         query.bindings.append(price)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.record() }
     }

@@ -11,6 +11,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> Int {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name) VALUES (:name)", isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         let result = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
         return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
@@ -25,6 +26,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name) VALUES (:name)", isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
     }

@@ -20,6 +20,7 @@ extension DqliteQueryable {
         query.bindings.append(name)
         query.bindings.append(born)
         query.bindings.append(country)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -38,6 +39,7 @@ extension DqliteBatch {
         query.bindings.append(name)
         query.bindings.append(born)
         query.bindings.append(country)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

@@ -33,6 +33,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(tag)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -48,6 +49,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(tag)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -29,6 +29,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<JsonEachRow> {
         var query = DqliteQuery(unsafeSQL: "SELECT key, value, type FROM json_each(:array)", isReadOnly: true)
         query.bindings.append(array)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -40,6 +41,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<[JsonEachRow]> {
         var query = DqliteQuery(unsafeSQL: "SELECT key, value, type FROM json_each(:array)", isReadOnly: true)
         query.bindings.append(array)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

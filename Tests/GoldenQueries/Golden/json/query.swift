@@ -40,6 +40,7 @@ extension DqliteQueryable {
                 FROM loan WHERE book = :book
                 """, isReadOnly: true)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -56,6 +57,7 @@ extension DqliteBatch {
                 FROM loan WHERE book = :book
                 """, isReadOnly: true)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

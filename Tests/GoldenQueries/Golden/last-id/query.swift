@@ -14,6 +14,7 @@ extension DqliteQueryable {
                 INSERT INTO label (name) VALUES (:name) ON CONFLICT (name) DO UPDATE SET uses = uses + 1 RETURNING id
                 """, isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, as: Int.self, options: callOptions, file: callFile, line: callLine)
             .collect().last ?? 0
     }
@@ -29,6 +30,7 @@ extension DqliteQueryable {
                 INSERT INTO word (text) VALUES (:text) ON CONFLICT DO UPDATE SET uses = uses + 1 RETURNING rowid
                 """, isReadOnly: false)
         query.bindings.append(text)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, as: Int.self, options: callOptions, file: callFile, line: callLine)
             .collect().last ?? 0
     }
@@ -41,6 +43,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> Int {
         var query = DqliteQuery(unsafeSQL: "INSERT OR IGNORE INTO label (name) VALUES (:name)", isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         let result = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
         return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
@@ -56,6 +59,7 @@ extension DqliteQueryable {
                 INSERT INTO label (name) VALUES (:name) ON CONFLICT DO NOTHING
                 """, isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         let result = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
         return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
@@ -71,6 +75,7 @@ extension DqliteQueryable {
                 INSERT INTO label (name) VALUES (:name) ON CONFLICT DO UPDATE SET uses = uses + 1 WHERE uses < 2 RETURNING id
                 """, isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, as: Int.self, options: callOptions, file: callFile, line: callLine)
             .collect().last ?? 0
     }
@@ -83,6 +88,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> Int {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO color (name) VALUES (:name)", isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         let result = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
         return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
@@ -94,6 +100,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO color (name) VALUES (:name)", isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -110,6 +117,7 @@ extension DqliteBatch {
                 INSERT INTO label (name) VALUES (:name) ON CONFLICT (name) DO UPDATE SET uses = uses + 1 RETURNING id
                 """, isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.values(as: Int.self).last ?? 0 }
     }
@@ -125,6 +133,7 @@ extension DqliteBatch {
                 INSERT INTO word (text) VALUES (:text) ON CONFLICT DO UPDATE SET uses = uses + 1 RETURNING rowid
                 """, isReadOnly: false)
         query.bindings.append(text)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.values(as: Int.self).last ?? 0 }
     }
@@ -137,6 +146,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(unsafeSQL: "INSERT OR IGNORE INTO label (name) VALUES (:name)", isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
     }
@@ -152,6 +162,7 @@ extension DqliteBatch {
                 INSERT INTO label (name) VALUES (:name) ON CONFLICT DO NOTHING
                 """, isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
     }
@@ -167,6 +178,7 @@ extension DqliteBatch {
                 INSERT INTO label (name) VALUES (:name) ON CONFLICT DO UPDATE SET uses = uses + 1 WHERE uses < 2 RETURNING id
                 """, isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.values(as: Int.self).last ?? 0 }
     }
@@ -179,6 +191,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO color (name) VALUES (:name)", isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
     }
@@ -191,6 +204,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<()> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO color (name) VALUES (:name)", isReadOnly: false)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

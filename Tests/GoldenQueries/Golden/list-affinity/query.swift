@@ -11,6 +11,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book WHERE title IN (", isReadOnly: true)
         query.append(list: titles)
         query.sql += ")"
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -22,6 +23,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book WHERE price NOT IN (", isReadOnly: true)
         query.append(list: prices)
         query.sql += ")"
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -34,6 +36,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book WHERE title IN (", isReadOnly: true)
         query.append(list: titles)
         query.sql += ")"
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -45,6 +48,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book WHERE price NOT IN (", isReadOnly: true)
         query.append(list: prices)
         query.sql += ")"
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

@@ -11,6 +11,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE cover IN (", isReadOnly: true)
         query.append(list: covers)
         query.sql += ")"
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -23,6 +24,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE cover IN (", isReadOnly: true)
         query.append(list: covers)
         query.sql += ")"
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

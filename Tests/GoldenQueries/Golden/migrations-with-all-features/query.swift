@@ -11,6 +11,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "DELETE FROM parent WHERE a = :a AND b = :b", isReadOnly: false)
         query.bindings.append(a)
         query.bindings.append(b)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -25,6 +26,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "DELETE FROM parent WHERE a = :a AND b = :b", isReadOnly: false)
         query.bindings.append(a)
         query.bindings.append(b)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

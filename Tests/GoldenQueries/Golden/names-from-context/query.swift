@@ -31,6 +31,7 @@ extension DqliteQueryable {
         query.bindings.append(title)
         query.bindings.append(limit)
         query.bindings.append(offset)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -48,6 +49,7 @@ extension DqliteQueryable {
         query.bindings.append(parameter1)
         query.bindings.append(parameter2)
         query.bindings.append(parameter3)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -59,6 +61,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book ORDER BY id LIMIT ?, ?", isReadOnly: true)
         query.bindings.append(offset)
         query.bindings.append(limit)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -72,6 +75,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book ORDER BY id LIMIT ?, ?", isReadOnly: true)
         query.bindings.append(parameter1)
         query.bindings.append(parameter2)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -89,6 +93,7 @@ extension DqliteQueryable {
         query.bindings.append(title)
         query.bindings.append(price)
         query.bindings.append(price2)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -108,6 +113,7 @@ extension DqliteQueryable {
         query.bindings.append(parameter3)
         query.bindings.append(parameter4)
         query.bindings.append(parameter5)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -121,6 +127,7 @@ extension DqliteQueryable {
                 SELECT author FROM book GROUP BY author HAVING count(*) >= ?
                 """, isReadOnly: true)
         query.bindings.append(count)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -136,6 +143,7 @@ extension DqliteQueryable {
                 SELECT author FROM book GROUP BY author HAVING count(*) >= ?
                 """, isReadOnly: true)
         query.bindings.append(parameter1)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -151,6 +159,7 @@ extension DqliteQueryable {
         query.bindings.append(price)
         query.bindings.append(title)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -168,6 +177,7 @@ extension DqliteQueryable {
         query.bindings.append(parameter1)
         query.bindings.append(parameter2)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -182,6 +192,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(name)
         query.bindings.append(country)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -198,6 +209,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(parameter1)
         query.bindings.append(parameter2)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -208,6 +220,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Int> {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book ORDER BY id LIMIT ?", isReadOnly: true)
         query.bindings.append(limit)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -220,6 +233,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Int> {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book ORDER BY id LIMIT ?", isReadOnly: true)
         query.bindings.append(parameter1)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -236,6 +250,7 @@ extension DqliteBatch {
         query.bindings.append(title)
         query.bindings.append(limit)
         query.bindings.append(offset)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -247,6 +262,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book ORDER BY id LIMIT ?, ?", isReadOnly: true)
         query.bindings.append(offset)
         query.bindings.append(limit)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -264,6 +280,7 @@ extension DqliteBatch {
         query.bindings.append(title)
         query.bindings.append(price)
         query.bindings.append(price2)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -277,6 +294,7 @@ extension DqliteBatch {
                 SELECT author FROM book GROUP BY author HAVING count(*) >= ?
                 """, isReadOnly: true)
         query.bindings.append(count)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -294,6 +312,7 @@ extension DqliteBatch {
         query.bindings.append(price)
         query.bindings.append(title)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }
@@ -310,6 +329,7 @@ extension DqliteBatch {
                 """, isReadOnly: false)
         query.bindings.append(name)
         query.bindings.append(country)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }
@@ -320,6 +340,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<[Int]> {
         var query = DqliteQuery(unsafeSQL: "SELECT id FROM book ORDER BY id LIMIT ?", isReadOnly: true)
         query.bindings.append(limit)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

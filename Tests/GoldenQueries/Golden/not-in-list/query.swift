@@ -20,6 +20,7 @@ extension DqliteQueryable {
         query.bindings.append(since)
         query.append(list: names)
         query.sql += "))"
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -36,6 +37,7 @@ extension DqliteBatch {
         query.bindings.append(since)
         query.append(list: names)
         query.sql += "))"
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

@@ -14,6 +14,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(price)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -29,6 +30,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(price)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

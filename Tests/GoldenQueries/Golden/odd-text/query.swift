@@ -61,6 +61,7 @@ extension DqliteQueryable {
         query.bindings.append(callLine)
         query.bindings.append(result)
         query.bindings.append(stored)
+        query.sendsSQLUnchanged = true
         return try await self.value(query, options: callOptions_, file: callFile_, line: callLine_)
     }
 }
@@ -104,6 +105,7 @@ extension DqliteBatch {
         query.bindings.append(callLine)
         query.bindings.append(result)
         query.bindings.append(stored)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile_, line: callLine_)
             .map { try $0.value() }
     }

@@ -13,6 +13,7 @@ extension DqliteQueryable {
                 SELECT id FROM book WHERE pages IS NOT DISTINCT FROM :pages
                 """, isReadOnly: true)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -30,6 +31,7 @@ extension DqliteQueryable {
         query.bindings.append(fallback)
         query.bindings.append(pages)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -43,6 +45,7 @@ extension DqliteQueryable {
                 SELECT id FROM book WHERE CAST(:author AS INTEGER) IS NULL OR author = :author
                 """, isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -57,6 +60,7 @@ extension DqliteQueryable {
                 SELECT :pages AS pages FROM book WHERE id = 1 AND pages IS DISTINCT FROM :pages
                 """, isReadOnly: true)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -71,6 +75,7 @@ extension DqliteBatch {
                 SELECT id FROM book WHERE pages IS NOT DISTINCT FROM :pages
                 """, isReadOnly: true)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -90,6 +95,7 @@ extension DqliteBatch {
         query.bindings.append(fallback)
         query.bindings.append(pages)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }
@@ -103,6 +109,7 @@ extension DqliteBatch {
                 SELECT id FROM book WHERE CAST(:author AS INTEGER) IS NULL OR author = :author
                 """, isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -117,6 +124,7 @@ extension DqliteBatch {
                 SELECT :pages AS pages FROM book WHERE id = 1 AND pages IS DISTINCT FROM :pages
                 """, isReadOnly: true)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

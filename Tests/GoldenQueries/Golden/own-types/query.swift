@@ -37,6 +37,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.bindings.append(born)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -52,6 +53,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.bindings.append(born)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

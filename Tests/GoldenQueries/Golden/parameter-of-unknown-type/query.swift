@@ -10,6 +10,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteValue {
         var query = DqliteQuery(unsafeSQL: "SELECT :value AS value", isReadOnly: true)
         query.bindings.append(value)
+        query.sendsSQLUnchanged = true
         return try await self.value(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -21,6 +22,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<DqliteValue> {
         var query = DqliteQuery(unsafeSQL: "SELECT :value AS value", isReadOnly: true)
         query.bindings.append(value)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.value() }
     }

@@ -29,6 +29,7 @@ extension DqliteQueryable {
         query.bindings.append(pages)
         query.bindings.append(translator)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -45,6 +46,7 @@ extension DqliteQueryable {
         query.bindings.append(id)
         query.bindings.append(translator)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -61,6 +63,7 @@ extension DqliteQueryable {
         query.bindings.append(pages)
         query.bindings.append(translator)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -79,6 +82,7 @@ extension DqliteQueryable {
         query.bindings.append(parameter1)
         query.bindings.append(parameter2)
         query.bindings.append(parameter3)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -95,6 +99,7 @@ extension DqliteQueryable {
         query.bindings.append(pages)
         query.bindings.append(translator)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -111,6 +116,7 @@ extension DqliteQueryable {
         query.bindings.append(id)
         query.bindings.append(pages)
         query.bindings.append(translator)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -127,6 +133,7 @@ extension DqliteQueryable {
         query.bindings.append(pages)
         query.bindings.append(id)
         query.bindings.append(translator)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -139,6 +146,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "UPDATE book SET pages = @pages::integer WHERE id = @id", isReadOnly: false)
         query.bindings.append(pagesInteger)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -150,6 +158,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT $2 AS \"2\", $1 AS \"1\"", isReadOnly: true)
         query.bindings.append(argument2)
         query.bindings.append(argument1)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -163,6 +172,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT $2 AS \"2\", $1 AS \"1\"", isReadOnly: true)
         query.bindings.append(parameter1)
         query.bindings.append(parameter2)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -177,6 +187,7 @@ extension DqliteQueryable {
         query.append(list: ids)
         query.sql += ") AND price > ? AND author <> :_2"
         query.bindings.append(price)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -191,6 +202,7 @@ extension DqliteQueryable {
         query.append(list: people)
         query.sql += ")) AND price > :price"
         query.bindings.append(price)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -208,6 +220,7 @@ extension DqliteQueryable {
         }
         query.sql += " ON CONFLICT DO UPDATE SET reader = :_3 || :_3"
         query.bindings.append(reader)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -227,6 +240,7 @@ extension DqliteQueryable {
         }
         query.sql += " ON CONFLICT DO UPDATE SET reader = :_3 || :_3"
         query.bindings.append(parameter3)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -242,6 +256,7 @@ extension DqliteBatch {
         query.bindings.append(pages)
         query.bindings.append(translator)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -259,6 +274,7 @@ extension DqliteBatch {
         query.bindings.append(id)
         query.bindings.append(translator)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -276,6 +292,7 @@ extension DqliteBatch {
         query.bindings.append(pages)
         query.bindings.append(translator)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -293,6 +310,7 @@ extension DqliteBatch {
         query.bindings.append(pages)
         query.bindings.append(translator)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -310,6 +328,7 @@ extension DqliteBatch {
         query.bindings.append(id)
         query.bindings.append(pages)
         query.bindings.append(translator)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -327,6 +346,7 @@ extension DqliteBatch {
         query.bindings.append(pages)
         query.bindings.append(id)
         query.bindings.append(translator)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -340,6 +360,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "UPDATE book SET pages = @pages::integer WHERE id = @id", isReadOnly: false)
         query.bindings.append(pagesInteger)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -351,6 +372,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT $2 AS \"2\", $1 AS \"1\"", isReadOnly: true)
         query.bindings.append(argument2)
         query.bindings.append(argument1)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }
@@ -366,6 +388,7 @@ extension DqliteBatch {
         query.append(list: ids)
         query.sql += ") AND price > ? AND author <> :_2"
         query.bindings.append(price)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -380,6 +403,7 @@ extension DqliteBatch {
         query.append(list: people)
         query.sql += ")) AND price > :price"
         query.bindings.append(price)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -398,6 +422,7 @@ extension DqliteBatch {
         }
         query.sql += " ON CONFLICT DO UPDATE SET reader = :_3 || :_3"
         query.bindings.append(reader)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

@@ -13,6 +13,7 @@ extension DqliteQueryable {
                 SELECT b.title FROM book b JOIN author a ON a.id = b.author WHERE :country IS NULL OR a.country = :country
                 """, isReadOnly: true)
         query.bindings.append(country)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -27,6 +28,7 @@ extension DqliteBatch {
                 SELECT b.title FROM book b JOIN author a ON a.id = b.author WHERE :country IS NULL OR a.country = :country
                 """, isReadOnly: true)
         query.bindings.append(country)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

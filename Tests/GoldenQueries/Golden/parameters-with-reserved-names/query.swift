@@ -16,6 +16,7 @@ extension DqliteQueryable {
         query_.bindings.append(line)
         query_.bindings.append(options)
         query_.bindings.append(`in`)
+        query_.sendsSQLUnchanged = true
         _ = try await self.execute(query_, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -35,6 +36,7 @@ extension DqliteBatch {
         query_.bindings.append(line)
         query_.bindings.append(options)
         query_.bindings.append(`in`)
+        query_.sendsSQLUnchanged = true
         return self.add(query_, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

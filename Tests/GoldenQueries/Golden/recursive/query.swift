@@ -14,6 +14,7 @@ extension DqliteQueryable {
                 SELECT n FROM counter
                 """, isReadOnly: true)
         query.bindings.append(last)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -29,6 +30,7 @@ extension DqliteBatch {
                 SELECT n FROM counter
                 """, isReadOnly: true)
         query.bindings.append(last)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

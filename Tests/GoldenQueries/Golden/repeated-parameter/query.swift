@@ -30,6 +30,7 @@ extension DqliteQueryable {
                 WHERE id = (SELECT author FROM book WHERE id = :book) OR id = (SELECT translator FROM book WHERE id = :book)
                 """, isReadOnly: true)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -45,6 +46,7 @@ extension DqliteBatch {
                 WHERE id = (SELECT author FROM book WHERE id = :book) OR id = (SELECT translator FROM book WHERE id = :book)
                 """, isReadOnly: true)
         query.bindings.append(book)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -11,6 +11,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "REPLACE INTO tag (book, name) VALUES (:book, :name)", isReadOnly: false)
         query.bindings.append(book)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -25,6 +26,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "REPLACE INTO tag (book, name) VALUES (:book, :name)", isReadOnly: false)
         query.bindings.append(book)
         query.bindings.append(name)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

@@ -26,6 +26,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<RowIDsRow> {
         var query = DqliteQuery(unsafeSQL: "SELECT rowid, title FROM book WHERE rowid = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -37,6 +38,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<[RowIDsRow]> {
         var query = DqliteQuery(unsafeSQL: "SELECT rowid, title FROM book WHERE rowid = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

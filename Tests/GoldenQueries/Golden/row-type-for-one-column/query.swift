@@ -23,6 +23,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> TitleRow {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -34,6 +35,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<TitleRow> {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }

@@ -34,6 +34,7 @@ extension DqliteQueryable {
                 FROM author WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -50,6 +51,7 @@ extension DqliteBatch {
                 FROM author WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -26,6 +26,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> BookSummary {
         var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -36,6 +37,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<BookSummary> {
         var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE author = :author", isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -47,6 +49,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<BookSummary> {
         var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }
@@ -57,6 +60,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<[BookSummary]> {
         var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE author = :author", isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -81,6 +81,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name, country) VALUES (?, ?)", isReadOnly: false)
         query.bindings.append(name)
         query.bindings.append(country)
+        query.sendsSQLUnchanged = true
         let result = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
         return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
@@ -98,6 +99,7 @@ extension DqliteQueryable {
         query.bindings.append(newName)
         query.bindings.append(country)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -115,6 +117,7 @@ extension DqliteQueryable {
         query.sql += ") AND id NOT IN (?)\n    AND (:_3 IS NULL OR pages > :_3)"
         query.bindings.append(except)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -127,6 +130,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "UPDATE book SET pages = ?2 WHERE id = ?1", isReadOnly: false)
         query.bindings.append(id)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -141,6 +145,7 @@ extension DqliteQueryable {
             bindings.append(row.book)
             bindings.append(row.name)
         }
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -155,6 +160,7 @@ extension DqliteQueryable {
                 FROM book b JOIN author ON author.id = b.author LEFT JOIN author t ON t.id = b.translator WHERE b.id = ?
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -169,6 +175,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name, country) VALUES (?, ?)", isReadOnly: false)
         query.bindings.append(name)
         query.bindings.append(country)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
     }
@@ -186,6 +193,7 @@ extension DqliteBatch {
         query.bindings.append(newName)
         query.bindings.append(country)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { $0.result }
     }
@@ -203,6 +211,7 @@ extension DqliteBatch {
         query.sql += ") AND id NOT IN (?)\n    AND (:_3 IS NULL OR pages > :_3)"
         query.bindings.append(except)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -216,6 +225,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "UPDATE book SET pages = ?2 WHERE id = ?1", isReadOnly: false)
         query.bindings.append(id)
         query.bindings.append(pages)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -231,6 +241,7 @@ extension DqliteBatch {
             bindings.append(row.book)
             bindings.append(row.name)
         }
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
@@ -245,6 +256,7 @@ extension DqliteBatch {
                 FROM book b JOIN author ON author.id = b.author LEFT JOIN author t ON t.id = b.translator WHERE b.id = ?
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

@@ -15,6 +15,7 @@ extension DqliteQueryable {
         query.bindings.append(author)
         query.bindings.append(price)
         query.bindings.append(price2)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -31,6 +32,7 @@ extension DqliteBatch {
         query.bindings.append(author)
         query.bindings.append(price)
         query.bindings.append(price2)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

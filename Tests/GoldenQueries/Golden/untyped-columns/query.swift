@@ -35,6 +35,7 @@ extension DqliteQueryable {
                 SELECT fee, note, settings, days FROM loan WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -49,6 +50,7 @@ extension DqliteBatch {
                 SELECT fee, note, settings, days FROM loan WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

@@ -14,6 +14,7 @@ extension DqliteQueryable {
                 WHERE s.book = book.id AND book.author = :author
                 """, isReadOnly: false)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -31,6 +32,7 @@ extension DqliteBatch {
                 WHERE s.book = book.id AND book.author = :author
                 """, isReadOnly: false)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

@@ -32,6 +32,7 @@ extension DqliteQueryable {
                 UPDATE book SET pages = pages + 1 WHERE author = :author RETURNING id, pages, price * 2 AS double
                 """, isReadOnly: false)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -48,6 +49,7 @@ extension DqliteBatch {
                 UPDATE book SET pages = pages + 1 WHERE author = :author RETURNING id, pages, price * 2 AS double
                 """, isReadOnly: false)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -16,6 +16,7 @@ extension DqliteQueryable {
         query.bindings.append(factor)
         query.bindings.append(translator)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -34,6 +35,7 @@ extension DqliteBatch {
         query.bindings.append(factor)
         query.bindings.append(translator)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

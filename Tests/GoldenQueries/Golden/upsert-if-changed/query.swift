@@ -18,6 +18,7 @@ extension DqliteQueryable {
         query.bindings.append(author)
         query.bindings.append(price)
         query.bindings.append(translator)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -39,6 +40,7 @@ extension DqliteBatch {
         query.bindings.append(author)
         query.bindings.append(price)
         query.bindings.append(translator)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

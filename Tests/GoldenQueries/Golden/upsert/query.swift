@@ -39,6 +39,7 @@ extension DqliteQueryable {
         query.bindings.append(book)
         query.bindings.append(reader)
         query.bindings.append(due)
+        query.sendsSQLUnchanged = true
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -59,6 +60,7 @@ extension DqliteBatch {
         query.bindings.append(book)
         query.bindings.append(reader)
         query.bindings.append(due)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.record() }
     }

@@ -29,6 +29,7 @@ extension DqliteQueryable {
                 SELECT a.name, b.title FROM author a LEFT JOIN book b ON b.translator = a.id WHERE a.id > :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -43,6 +44,7 @@ extension DqliteBatch {
                 SELECT a.name, b.title FROM author a LEFT JOIN book b ON b.translator = a.id WHERE a.id > :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

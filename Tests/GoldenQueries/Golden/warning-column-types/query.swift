@@ -99,6 +99,7 @@ extension DqliteQueryable {
                 SELECT id, seconds, day, precise, iso, julian, empty, token, done, created, price, as_text, other_unit, right_date, right_seconds, right_price, accepted FROM event WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -123,6 +124,7 @@ extension DqliteQueryable {
                 SELECT event, typed FROM event_text WHERE event_text MATCH :words
                 """, isReadOnly: true)
         query.bindings.append(words)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -137,6 +139,7 @@ extension DqliteBatch {
                 SELECT id, seconds, day, precise, iso, julian, empty, token, done, created, price, as_text, other_unit, right_date, right_seconds, right_price, accepted FROM event WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }
@@ -161,6 +164,7 @@ extension DqliteBatch {
                 SELECT event, typed FROM event_text WHERE event_text MATCH :words
                 """, isReadOnly: true)
         query.bindings.append(words)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

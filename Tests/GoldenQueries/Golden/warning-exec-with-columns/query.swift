@@ -23,6 +23,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(pages)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -48,6 +49,7 @@ extension DqliteBatch {
                 """, isReadOnly: false)
         query.bindings.append(pages)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

@@ -14,6 +14,7 @@ extension DqliteQueryable {
                 WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return try await self.optionalValue(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -29,6 +30,7 @@ extension DqliteBatch {
                 WHERE id = :id
                 """, isReadOnly: true)
         query.bindings.append(id)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalValue() }
     }

@@ -10,6 +10,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<String> {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE price > :price", isReadOnly: true)
         query.bindings.append(price)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -21,6 +22,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<[String]> {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE price > :price", isReadOnly: true)
         query.bindings.append(price)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

@@ -13,6 +13,7 @@ extension DqliteQueryable {
                 SELECT title FROM book WHERE author = :author ORDER BY title
                 """, isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -27,6 +28,7 @@ extension DqliteBatch {
                 SELECT title FROM book WHERE author = :author ORDER BY title
                 """, isReadOnly: true)
         query.bindings.append(author)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }

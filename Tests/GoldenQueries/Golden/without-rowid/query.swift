@@ -34,6 +34,7 @@ extension DqliteQueryable {
         query.bindings.append(code)
         query.bindings.append(name)
         query.bindings.append(area)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -44,6 +45,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> CityWithCodeRow? {
         var query = DqliteQuery(unsafeSQL: "SELECT name, code, area FROM city WHERE code = :code", isReadOnly: true)
         query.bindings.append(code)
+        query.sendsSQLUnchanged = true
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -62,6 +64,7 @@ extension DqliteBatch {
         query.bindings.append(code)
         query.bindings.append(name)
         query.bindings.append(area)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }
@@ -72,6 +75,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<CityWithCodeRow?> {
         var query = DqliteQuery(unsafeSQL: "SELECT name, code, area FROM city WHERE code = :code", isReadOnly: true)
         query.bindings.append(code)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

@@ -33,23 +33,25 @@ struct ComparisonParser {
         """
         abs avg ceil ceiling count exp floor instr julianday length ln log mod pow power random round sign sqrt sum \
         total trunc unixepoch
-        """)
+        """
+    ).sorted()
 
     private static func words(_ text: String) -> Set<String> { Set(text.split(separator: " ").map(String.init)) }
 
-    private let tokens: [SQLToken]
-    private let values: [DqliteValue]
-    private let types: [Int: TypedText]
+    private let tokens: [ExpressionToken]
+    private let types: [Int: SQLParameter]
+    private let tables: JSONTables
     private var position = 0
     private var depth = 0
     /// The names that the SQL gives to computed values. A column may have the same name.
-    private var aliases: [String: SQLExpression.Kind] = [:]
+    private var aliases: [String: SQLValueKind] = [:]
+    /// The names for the columns of the common table whose query is next.
+    private var columnNames: [String]?
     private(set) var rules = ComparisonRules()
 
-    init(_ tokens: [SQLToken], _ bindings: DqliteBindings) {
-        (self.tokens, self.values) = (tokens, bindings.values)
-        self.types = Dictionary(bindings.types.map { ($0.index, $0.type) }) { $1 }
-        if tokens.contains(where: { $0.key == "json_each" || $0.key == "json_tree" }) { self.aliases["value"] = .json }
+    init(_ tokens: [ExpressionToken], _ types: [Int: SQLParameter]) {
+        (self.tokens, self.types, self.tables) = (tokens, types, JSONTables(tokens, isName: Self.isName))
+        if self.tables.hasJSONValues { self.aliases["value"] = .json }
     }
 
     mutating func parse() -> SQLExpression {
@@ -63,36 +65,32 @@ struct ComparisonParser {
 
     // MARK: Tokens
 
-    private var token: SQLToken? { self.position < self.tokens.count ? self.tokens[self.position] : nil }
+    private var token: ExpressionToken? { self.position < self.tokens.count ? self.tokens[self.position] : nil }
 
     /// Returns the keyword or symbol at an offset, or an empty string if there is another token or none.
     private func peek(_ offset: Int = 0) -> String {
         guard self.position + offset < self.tokens.count else { return "" }
         let token = self.tokens[self.position + offset]
-        return token.kind == .word || token.kind == .symbol ? token.key : ""
+        return [.word, .symbol, .semicolon].contains(token.kind) ? token.key : ""
     }
 
-    private var isAtName: Bool {
-        self.token?.kind == .quotedName || self.token?.kind == .word && !Self.keywords.contains(self.peek())
+    private static func isName(_ token: ExpressionToken) -> Bool {
+        token.kind == .quotedName || token.kind == .word && !self.keywords.contains(token.key)
     }
+
+    private var isAtName: Bool { self.token.map(Self.isName) ?? false }
 
     private mutating func take() -> SQLExpression {
         var result = SQLExpression()
         guard let token = self.token else { return result }
         self.position += 1
-        guard case .parameter(let index) = token.kind else {
-            return SQLExpression(stringLiteral: token.space + token.text)
-        }
-        // Like the node, take a missing value for NULL.
-        result.pieces = [.sql(token.space), .value(self.values.indices.contains(index) ? self.values[index] : .null)]
-        guard let type = self.types[index] else { return result }
-        switch type {
-        // An array is only text, unless SQLite takes it apart.
-        case .list, .array:
-            guard self.position >= 3, self.tokens[self.position - 3].key == "json_each" else { return result }
-        case .decimal, .date, .day, .uuid: break
-        }
-        result.parameters = [(1, type)]
+        guard let index = token.value else { return SQLExpression(stringLiteral: token.space + token.text) }
+        result.pieces = [.sql(token.space), .value(index, .stored)]
+        guard let type = self.types[index], type.meaning != .numberAsText,
+            // An array is only text, unless SQLite takes it apart.
+            type.shape == .value || self.position >= 3 && self.tokens[self.position - 3].key == "json_each"
+        else { return result }
+        result.parameters = [.init(piece: 1, index: index, type: type)]
         return result
     }
 
@@ -108,14 +106,20 @@ struct ComparisonParser {
 
     private mutating func group() -> Group {
         var whole = self.take()
+        let names = self.columnNames.take() ?? []
         var group = self.contents(isNested: true)
+        for (name, column) in zip(names, group.columns) where column.kind == .json { self.aliases[name] = .json }
         whole.append(group.whole, isResult: true)
         self.take(")", into: &whole)
         group.whole = whole
         guard group.isQuery else { return group }
         // A query has the value of its first column. That can be an element of a parameter with a list.
         let isList = group.items.count == 2 && group.items[0].name == "value"
-        if !isList || group.items[1].name != "json_each" { group.whole.parameters.removeAll(where: \.type.isArray) }
+        if isList, group.items[1].name == "json_each" {
+            group.whole.elements = []
+        } else {
+            group.whole.parameters.removeAll { $0.type.shape != .value }
+        }
         group.whole.kind = group.items.first?.kind ?? .unknown
         if group.isCompound, group.whole.kind != .json { group.whole.kind = .unknown }
         return group
@@ -137,7 +141,10 @@ struct ComparisonParser {
             }
             group.whole.append(self.take())
             if Self.clauses.contains(key) { clause = key }
-            if key == "select", !group.isQuery { (group.isQuery, group.items, group.whole.parameters) = (true, [], []) }
+            if key == "select", !group.isQuery {
+                (group.isQuery, group.items) = (true, [])
+                group.whole.become(.unknown)
+            }
             if key != "distinct", key != "all" {
                 separator = clause == "select" && (key == "select" || key == ",") ? key : nil
             }
@@ -153,7 +160,7 @@ struct ComparisonParser {
 
     private mutating func noteAlias(of item: SQLExpression) {
         let index = self.position + (self.peek() == "as" ? 1 : 0)
-        guard item.kind != .column, item.kind != .settled, index > self.position || self.isAtName,
+        guard ![.column, .settled, .cast].contains(item.kind), index > self.position || self.isAtName,
             index < self.tokens.count
         else { return }
         let name = self.tokens[index].key
@@ -256,14 +263,10 @@ struct ComparisonParser {
     private mutating func operand() -> SQLExpression {
         guard let token = self.token else { return SQLExpression() }
         switch (token.kind, self.peek()) {
-        case (.number, _), (.literal, _), (.parameter, _), (_, "null"):
+        case (.number, _), (.string, _), (.blob, _), (.parameter, _), (_, "null"):
             var constant = self.take()
             constant.kind = token.kind == .number ? .number : token.kind == .word ? .settled : .unknown
-            if case .parameter(let index) = token.kind, self.types[index] == nil, self.values.indices.contains(index),
-                self.values[index].isNumberAsText
-            {
-                constant.kind = .numberAsText
-            }
+            if let index = token.value, self.types[index]?.meaning == .numberAsText { constant.kind = .numberAsText }
             constant.isSimple = true
             return constant
         case (_, "not"), (_, "-"), (_, "~"), (_, "+"):
@@ -287,38 +290,55 @@ struct ComparisonParser {
         case (_, "case"): return self.caseExpression()
         default:
             guard self.isAtName else { return SQLExpression() }
-            if self.peek(1) == "(" { return self.call(token.key) }
-            var (whole, name) = (self.take(), token.key)
-            while self.take(".", into: &whole) {
-                name = self.token?.key ?? ""
-                whole.append(self.take())
-            }
-            (whole.kind, whole.isSimple, whole.name) = (self.aliases[name] ?? .column, true, name)
-            return whole
+            return self.peek(1) == "(" ? self.call(token.key) : self.name(token)
         }
+    }
+
+    private mutating func name(_ first: ExpressionToken) -> SQLExpression {
+        var parts = [first]
+        self.position += 1
+        while self.peek() == ".", self.position + 1 < self.tokens.count, self.tokens[self.position + 1].value == nil {
+            parts.append(self.tokens[self.position + 1])
+            self.position += 2
+        }
+        let (name, table) = (parts.removeLast(), parts.map { $0.text + "." }.joined())
+        var whole = SQLExpression(stringLiteral: first.space + table + name.text)
+        (whole.kind, whole.isSimple, whole.name) = (self.aliases[name.key] ?? .column, true, name.key)
+        guard name.key == "value", let index = self.tables.source(at: self.position - 1, qualifier: parts.last?.key),
+            let type = self.types[index], type.shape == .array, type.meaning != .day
+        else { return whole }
+        let stored: [SQLExpression.Piece] =
+            type.meaning == .uuid
+            ? [.sql(" lower(\(table)value)")] : [.sql(" ("), .value(index, .storedElements), .sql(" ->> \(table)key)")]
+        whole.elements = [(0, index, .group(stored))]
+        return whole
     }
 
     private mutating func call(_ function: String) -> SQLExpression {
         var whole = self.take()
-        let group = self.group()
+        let (start, group) = (self.position, self.group())
         let arguments = group.isQuery ? [] : group.items
         whole.append(group.whole, isResult: !group.isQuery && Self.selectingFunctions.contains(function))
         // The first argument of `iif` is its condition.
         if function == "iif", let condition = arguments.first {
             whole.parameters.removeFirst(condition.parameters.count)
+            whole.elements.removeFirst(condition.elements.count)
         }
         if self.peek() == "as", ["(", "not", "materialized"].contains(self.peek(1)) {
             // These are the columns of a common table.
-            for name in arguments.compactMap(\.name) { self.aliases[name] = self.aliases[name] ?? .unknown }
+            self.columnNames = arguments.compactMap(\.name)
+            for name in self.columnNames ?? [] { self.aliases[name] = self.aliases[name] ?? .unknown }
         }
         if self.peek(1) == "(", self.take("filter", into: &whole) { whole.append(self.group().whole) }
         if self.take("over", into: &whole) { whole.append(self.peek() == "(" ? self.group().whole : self.take()) }
         switch function {
-        case "cast": whole.kind = .settled
+        case "cast":
+            let type = self.tokens[start..<self.position].split { $0.key == "as" }.last?.map(\.key).joined() ?? ""
+            whole.kind = ["char", "clob", "text", "blob"].contains { type.contains($0) } ? .settled : .cast
         case "json_each": whole.name = function
         case "json_extract", "jsonb_extract": whole.become(.json, isSimple: arguments.allSatisfy(\.isSimple))
         case "coalesce", "ifnull", "iif", "max", "min", "nullif":
-            if arguments.contains(where: { $0.kind == .json }) { whole.kind = .json }
+            whole.kind = Array(function == "iif" ? arguments.dropFirst() : arguments[...]).commonKind
             return self.rules.call(function, arguments) ?? whole
         default: if Self.numericFunctions.contains(function) { whole.kind = .number }
         }
@@ -328,15 +348,16 @@ struct ComparisonParser {
     /// Parses CASE. If it compares a value and one of these comparisons changes, all of them become conditions.
     private mutating func caseExpression() -> SQLExpression {
         var whole = self.take()
-        var (searched, hasChanged) = (whole, false)
+        var (searched, hasChanged, results) = (whole, false, [SQLExpression]())
         let base = self.expression()
         whole.append(base)
         while self.take("when", into: &whole) {
             let value = self.expression()
             var result = SQLExpression()
-            self.take("then", into: &result)
-            result.append(self.expression(), isResult: true)
-            if self.take("else", into: &result) { result.append(self.expression(), isResult: true) }
+            for keyword in ["then", "else"] where self.take(keyword, into: &result) {
+                results.append(self.expression())
+                result.append(results[results.count - 1], isResult: true)
+            }
             whole.append(value)
             whole.append(result, isResult: true)
             guard !base.pieces.isEmpty else { continue }
@@ -348,6 +369,7 @@ struct ComparisonParser {
         }
         if hasChanged { whole = searched }
         self.take("end", into: &whole)
+        whole.kind = results.commonKind
         return whole
     }
 }

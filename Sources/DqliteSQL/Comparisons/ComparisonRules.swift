@@ -1,14 +1,8 @@
-#if canImport(FoundationEssentials)
-    import FoundationEssentials
-#else
-    import Foundation
-#endif
-
-/// Makes comparisons with a ``TypedText`` agree with Swift.
+/// Makes comparisons with a ``SQLParameter`` agree with Swift.
 ///
-/// SQLite sorts every number before every text, and converts a parameter only if it meets a column. The SQL does not
-/// reveal whether another value is a number or text, so each rule is right for both. A function returns `nil` if the
-/// comparison can stay as it is.
+/// SQLite sorts every number before every text, and converts a parameter only if it meets a column. Unless the
+/// generator says what that other value is, each rule is right for numbers and for text. A function returns `nil` if
+/// the comparison can stay as it is.
 struct ComparisonRules {
     /// The maximum size of an operand. Rules repeat their operands, so nested comparisons grow exponentially.
     private static let maximumPieces = 200_000
@@ -16,10 +10,13 @@ struct ComparisonRules {
     /// Why the statement cannot be right, or `nil` if it can.
     private(set) var problem: String?
     private(set) var hasChanged = false
+    /// See ``AdaptedSQL``.
+    private(set) var adapted: Set<Int> = []
+    private(set) var orderedWithText: Set<Int> = []
 
     mutating func reject(_ reason: String) { self.problem = self.problem ?? reason }
 
-    private mutating func change(to expression: SQLExpression, kind: SQLExpression.Kind = .number) -> SQLExpression? {
+    private mutating func change(to expression: SQLExpression, kind: SQLValueKind = .number) -> SQLExpression? {
         if expression.pieces.count > Self.maximumPieces {
             self.reject("comparisons with a Decimal, a Date, or a UUID are nested too deeply; simplify the statement")
         }
@@ -30,49 +27,43 @@ struct ComparisonRules {
         return changed
     }
 
-    private mutating func rejectRounding() {
-        self.reject(
-            "SQLite would have to round a Decimal with more than 15 digits to compare it; round it in Swift, or write "
-                + "CAST(… AS NUMERIC) around the parameter")
-    }
-
     /// Returns the other form that a value must have to equal `other`, or `nil` if its stored form is enough.
-    private mutating func form(of type: TypedText, toMatch other: SQLExpression) -> SQLExpression.Piece? {
-        switch (type, other.kind) {
-        case (.array(let stored), _): return .value(.text(stored))
-        case (_, .settled): return nil
-        case (.list(let elements), _):
-            let needed = elements.filter { self.form(of: $0, toMatch: other) != nil }
-            return needed.isEmpty ? nil : .value(.text(TypedText.list(needed).json))
-        case (.decimal(let number), _):
-            // A column needs the number too, because a view can compute it.
-            if number.fitsIntoNumber || other.kind == .json && other.name == nil { return .number(number.text) }
-            if other.kind == .number, !other.isSimple { self.rejectRounding() }
-            return nil
-        case (.date, .json): return .number(type.json)
-        case (.date, .number), (.day, .number):
+    private mutating func form(of type: SQLParameter, toMatch other: SQLExpression) -> SQLParameter.Form? {
+        guard type.shape != .array else { return .storedElements }
+        switch (type.meaning, type.meets ?? other.kind) {
+        case (_, .settled), (.decimal, .cast), (.decimal, .text): return nil
+        case (.decimal, .number) where !other.isSimple: return .exactNumber
+        case (.decimal, .json) where other.name == nil, (.date, .json), (.uuid, .json): return .json
+        // A name needs the number too, because a view can compute it.
+        case (.decimal, _): return .number
+        case (.date, .number), (.day, .number), (.date, .cast), (.day, .cast):
             self.reject(
                 "a date is text, which SQLite sorts after every number; pass a number, such as "
                     + "DqliteStored<DqliteForm.UnixSeconds>, or write unixepoch(…) around the parameter")
             return nil
-        case (.uuid(let uuid), .json): return .value(.text(uuid.uuidString))
-        case (.date, _), (.day, _), (.uuid, _): return nil
+        default: return nil
         }
     }
 
     /// Returns the expression with the other forms of its parameters, or `nil` if none needs one.
-    private mutating func converted(_ expression: SQLExpression, toMatch other: SQLExpression) -> SQLExpression? {
-        var result: SQLExpression?
+    ///
+    /// - Parameter withElements: Whether elements of arrays get their stored forms.
+    private mutating func converted(
+        _ expression: SQLExpression, toMatch other: SQLExpression, withElements: Bool = false
+    ) -> SQLExpression? {
+        var changes = withElements && other.parameters.isEmpty ? expression.elements : []
         // `coalesce(?, 0) = 0` asks whether a parameter is NULL.
         let mayBeDefault = !expression.isSimple && other.isSimple && other.kind == .number
-        for (piece, type) in expression.parameters {
-            if mayBeDefault, case .date = type { continue }
-            if mayBeDefault, case .day = type { continue }
-            guard let form = self.form(of: type, toMatch: other) else { continue }
-            if result == nil { result = expression }
-            result?.pieces[piece] = form
+        for parameter in expression.parameters where !mayBeDefault || ![.date, .day].contains(parameter.type.meaning) {
+            guard let form = self.form(of: parameter.type, toMatch: other) else { continue }
+            changes.append((parameter.piece, parameter.index, .value(parameter.index, form)))
         }
-        return result
+        var result = expression
+        for (piece, index, new) in changes {
+            result.pieces[piece] = new
+            self.adapted.insert(index)
+        }
+        return changes.isEmpty ? nil : result
     }
 
     /// Rewrites `=`, IS, IN, or one of their negations. It tries both forms, which lets SQLite use an index for each.
@@ -84,15 +75,29 @@ struct ComparisonRules {
         if !left.items.isEmpty, !operation.hasSuffix("in") {
             return self.rows(left.items, operation, right.items, isNegated: isNegated)
         }
-        let (newLeft, newRight) = (self.converted(left, toMatch: right), self.converted(right, toMatch: left))
+        let newLeft = self.converted(left, toMatch: right, withElements: true)
+        let newRight = self.converted(right, toMatch: left, withElements: true)
         guard newLeft != nil || newRight != nil else { return nil }
         func comparison(_ left: SQLExpression, _ right: SQLExpression) -> SQLExpression {
             var result: SQLExpression = "\(left) \(sql: operation) "
             result.append(operation.hasSuffix("in") ? right : "\(right)")
             return result
         }
-        let (first, second) = (comparison(left, right), comparison(newLeft ?? left, newRight ?? right))
-        return self.change(to: "\(first) \(sql: isNegated ? "AND" : "OR") \(second)")
+        var first = comparison(left, right)
+        if !operation.hasSuffix("in"), let text = Self.textEquals(left, right) ?? Self.textEquals(right, left) {
+            first = isNegated ? "NOT \(text)" : text
+        }
+        return self.change(
+            to: "\(first) \(sql: isNegated ? "AND" : "OR") \(comparison(newLeft ?? left, newRight ?? right))")
+    }
+
+    /// Returns the condition that `x` is text with a decimal and any trailing zeros, as `<=` and `>=` find it.
+    private static func textEquals(_ x: SQLExpression, _ d: SQLExpression) -> SQLExpression? {
+        guard x.isSimple, x.parameters.isEmpty, x.kind != .number, d.isSimple, let type = d.parameters.first?.type,
+            type.meaning == .decimal, type.meets == nil, !type.canBeNull
+        else { return nil }
+        let zeros = String(repeating: "0", count: 40)
+        return "typeof\(x) = 'text' AND \(x) BETWEEN \(d) AND \(d) || iif(instr(\(d), '.'), '', '.') || '\(sql: zeros)'"
     }
 
     /// Rewrites `<`, `<=`, `>`, or `>=`.
@@ -103,16 +108,17 @@ struct ComparisonRules {
                 "a String is text, which SQLite sorts after every number; pass a number, or write "
                     + "CAST(… AS NUMERIC) around the parameter")
         }
-        guard let type = right.parameters.first?.type else {
+        guard let parameter = right.parameters.first else {
             return left.parameters.isEmpty ? nil : self.order(right, Self.mirrored(operation), left)
         }
-        guard left.kind != .settled else { return nil }
-        switch type {
-        case .decimal(let number) where left.isSimple && right.isSimple:
-            return self.change(to: Self.exactOrder(left, operation, number))
+        let kind = parameter.type.meets ?? left.kind
+        guard kind != .settled, parameter.type.shape == .value else { return nil }
+        switch parameter.type.meaning {
         case .decimal:
             guard let number = self.cast(right, toMatch: left) else { return nil }
-            return self.change(to: "\(left) \(sql: operation) \(number)")
+            let isExact = left.isSimple && right.isSimple && kind != .number
+            return self.change(
+                to: isExact ? Self.exactOrder(left, operation, right) : "\(left) \(sql: operation) \(number)")
         case .date, .day:
             guard let number = self.converted(right, toMatch: left) else { return nil }
             return self.change(
@@ -123,22 +129,29 @@ struct ComparisonRules {
         case .uuid:
             guard let text = self.converted(right, toMatch: left) else { return nil }
             return self.change(to: "\(left) \(sql: operation) \(text) COLLATE NOCASE")
-        case .list, .array: return nil
+        case .numberAsText: return nil
         }
     }
 
     /// Returns a `Decimal` as a number whose affinity also converts text on the other side, or `nil` for other values.
     private mutating func cast(_ expression: SQLExpression, toMatch other: SQLExpression) -> SQLExpression? {
-        guard case .decimal? = expression.parameters.first?.type else { return nil }
-        for case (_, .decimal(let number)) in expression.parameters where !number.fitsIntoNumber {
-            if other.kind != .column { self.rejectRounding() }
-            return nil
+        guard let first = expression.parameters.first, first.type.meaning == .decimal, first.type.shape == .value,
+            case let kind = first.type.meets ?? other.kind, kind != .settled, kind != .cast
+        else { return nil }
+        var number = expression
+        for parameter in expression.parameters where parameter.type.meaning == .decimal {
+            // For a computed value, the result must not depend on digits that SQLite drops.
+            if other.name == nil, !other.isSimple || !expression.isSimple {
+                number.pieces[parameter.piece] = .value(parameter.index, .exactNumber)
+            }
+            self.adapted.insert(parameter.index)
+            if kind == .text { self.orderedWithText.insert(parameter.index) }
         }
-        return "CAST(\(expression) AS NUMERIC)"
+        return "CAST(\(number) AS NUMERIC)"
     }
 
-    /// Rewrites a comparison of row values as comparisons of their items. An item that meets a column stays as it is,
-    /// so that the comparison can select the next page of an ORDER BY with these columns.
+    /// Rewrites a comparison of row values as comparisons of their items. A name compares as it does in ORDER BY, so
+    /// that the comparison can select the next page.
     private mutating func rows(
         _ left: [SQLExpression], _ operation: String, _ right: [SQLExpression], isNegated: Bool = false
     ) -> SQLExpression? {
@@ -148,10 +161,20 @@ struct ComparisonRules {
         for (x, y) in zip(left, right).reversed() {
             func comparison(_ sign: String) -> SQLExpression {
                 let plain: SQLExpression = "\(x) \(sql: sign) \(y)"
-                guard x.kind != .column, y.kind != .column,
-                    let changed = isOrder && sign != "="
+                let (value, other) = y.parameters.isEmpty ? (x, y) : (y, x)
+                let type = value.parameters.first?.type
+                let kind = type?.meets ?? other.kind
+                if kind == .column || kind == .text && other.name != nil { return plain }
+                let changed: SQLExpression?
+                if type?.meaning == .decimal, other.name != nil, let number = self.converted(value, toMatch: other) {
+                    let same: SQLExpression = "iif(typeof\(other) = 'text', \(value), \(number))"
+                    changed = y.parameters.isEmpty ? "\(same) \(sql: sign) \(y)" : "\(x) \(sql: sign) \(same)"
+                } else {
+                    changed =
+                        isOrder && sign != "="
                         ? self.order(x, sign, y) : self.equality(x, sign, y, isNegated: isNegated)
-                else { return plain }
+                }
+                guard let changed else { return plain }
                 hasChanged = true
                 return changed
             }
@@ -188,18 +211,14 @@ struct ComparisonRules {
 
     /// Compares as numbers, except for text that is so close that rounding could matter. Such text has the same sign,
     /// so the position of its point and then its digits decide. The first condition lets SQLite use an index.
-    private static func exactOrder(_ x: SQLExpression, _ operation: String, _ number: DecimalText) -> SQLExpression {
-        let text = number.text
-        let value = Double(text) ?? 0
-        let (margin, isLess) = (abs(value) * 1e-12, operation.hasPrefix("<"))
-        let bound = DqliteValue.real(isLess ? value + margin : value - margin)
-        let point = DqliteValue.integer(Int64(text.prefix { $0 != "." }.count + 1))
+    private static func exactOrder(_ x: SQLExpression, _ operation: String, _ d: SQLExpression) -> SQLExpression {
+        let isLess = operation.hasPrefix("<")
+        func digits(_ text: SQLExpression) -> SQLExpression { "instr(\(text) || '.', '.'), rtrim(\(text), '0.')" }
         return """
-            \(x) \(sql: isLess ? "<=" : ">=") CAST(\(value: bound) AS NUMERIC) AND CASE WHEN typeof\(x) = 'text' \
-            AND abs(\(x) - \(value: .real(value))) < \(value: .real(margin)) AND NOT instr(\(x), 'e') \
-            THEN (instr(\(x) || '.', '.'), rtrim(\(x), '0.')) \(sql: value < 0 ? self.mirrored(operation) : operation) \
-            (\(value: point), rtrim(\(value: .text(text)), '0.')) \
-            ELSE \(x) \(sql: operation) CAST(\(value: .text(text)) AS NUMERIC) END
+            \(x) \(sql: isLess ? "<=" : ">=") CAST(\(d) \(sql: isLess ? "+" : "-") abs(\(d) * 1e-12) AS NUMERIC) AND \
+            CASE WHEN typeof\(x) = 'text' AND abs(\(x) * 1.0 - \(d)) < abs(\(d) * 1e-12) AND NOT instr(\(x), 'e') \
+            THEN iif(\(d) LIKE '-%', \(digits(x)) \(sql: self.mirrored(operation)) \(digits(d)), \
+            \(digits(x)) \(sql: operation) \(digits(d))) ELSE \(x) \(sql: operation) CAST(\(d) AS NUMERIC) END
             """
     }
 
@@ -207,7 +226,7 @@ struct ComparisonRules {
         _ x: SQLExpression, _ lower: SQLExpression, _ upper: SQLExpression, isNegated: Bool
     ) -> SQLExpression? {
         let not = isNegated ? "NOT " : ""
-        if !x.isSimple, x.kind != .settled {
+        if !x.isSimple {
             // Evaluate the operand only once, because it may be random.
             let (a, b) = (self.cast(lower, toMatch: x), self.cast(upper, toMatch: x))
             if a != nil || b != nil {
@@ -232,8 +251,7 @@ struct ComparisonRules {
         }
         guard function == "min" || function == "max" else { return nil }
         for (index, argument) in arguments.enumerated() {
-            guard case .decimal(let number)? = argument.parameters.first?.type else { continue }
-            if !number.fitsIntoNumber { self.rejectRounding() }
+            guard argument.parameters.first?.type.meaning == .decimal else { continue }
             guard arguments.count == 2 else {
                 self.reject(
                     "\(function)() would compare a Decimal as text; write CAST(… AS NUMERIC) around each argument")
@@ -241,10 +259,12 @@ struct ComparisonRules {
             }
             var x = arguments[1 - index]
             x.kind = .unknown
-            guard let wins = self.order(x, function == "min" ? "<" : ">", argument) else { return nil }
+            guard let wins = self.order(x, function == "min" ? "<" : ">", argument),
+                let number = self.cast(argument, toMatch: SQLExpression())
+            else { return nil }
             return self.change(
                 to: """
-                    CASE WHEN typeof\(x) <> 'text' THEN \(sql: function)(\(x), CAST(\(argument) AS NUMERIC)) \
+                    CASE WHEN typeof\(x) <> 'text' THEN \(sql: function)(\(x), \(number)) \
                     WHEN \(wins) THEN \(x) ELSE \(argument) END
                     """, kind: .unknown)
         }
