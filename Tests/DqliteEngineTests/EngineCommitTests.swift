@@ -169,7 +169,7 @@ struct EngineCommitTests {
             // The first runs compile and examine the statement on another thread.
             for _ in 0..<2 { #expect(try session.query(short).rows == [[.integer(1)]]) }
             // The session becomes idle shortly after the response arrives.
-            while session.session.idleSince == nil {}
+            while session.session.idleSince == nil { sched_yield() }
             #expect(try session.startQuery(short).now.end == .rows)
             let long =
                 "WITH RECURSIVE c (x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c LIMIT 200000) SELECT sum(x) FROM c"

@@ -1,6 +1,7 @@
 import DqliteProtocol
 import DqliteRaft
 import DqliteThreads
+import Foundation
 import Synchronization
 import Testing
 
@@ -212,7 +213,7 @@ import Testing
         session.waitUntilIdle()
         let isQuiet = Promise<Bool>()
         #expect(startThread { isQuiet.fulfil(engine.engine.pause(atMost: .seconds(100))) })
-        while !session.session.database.state.withLock({ $0.isPaused }) {}
+        while !session.session.database.state.withLock({ $0.isPaused }) { sched_yield() }
         try session.exec("INSERT INTO t (a) VALUES (2); COMMIT")
         #expect(isQuiet.wait())
         #expect(try self.count(on: engine) == .integer(2))

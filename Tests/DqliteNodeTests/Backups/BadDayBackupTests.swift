@@ -53,6 +53,8 @@ struct BadDayBackupTests {
                 try await client.write(2...2)
                 try await BackupSite.wait { try await cluster.backup().error != "" }
                 try await client.write(3...3)
+                // Times have whole milliseconds, and the failed round can be in the same one.
+                try await Task.sleep(for: .milliseconds(2))
                 let lacking = DqliteBackupTime.now
                 if isLong { try await BackupSite.wait { try await cluster.backup().behind } }
                 try await Task.sleep(for: .seconds(2))
