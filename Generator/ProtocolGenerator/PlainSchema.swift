@@ -66,7 +66,8 @@ struct PlainSchema {
             let label = field.isRepeated ? "repeated " : ""
             body += Self.comment(field.comment, indent: indent)
             let line =
-                "\(label)\(field.type) \(field.name) = \(field.number)\(field.isDeprecated ? " [deprecated = true]" : "");"
+                "\(label)\(field.type) \(field.name) = \(field.number)"
+                + (field.isDeprecated ? " [deprecated = true];" : ";")
             body.append(Self.spaces(indent) + (field.isOptional ? "oneof \(field.presenceName) { \(line) }" : line))
         }
         if open != nil { body.append("  }") }

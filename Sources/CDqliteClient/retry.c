@@ -26,7 +26,8 @@ static bool is_resolvable(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     if (client->call.cancellation || client->is_in_doubt) return false;
     // An older node says "unknown" for any error in a script's own transaction.
-    if (client->call.is_script && error->code == DQLITE_CLIENT_ERROR && error->sqlite_code != DQLC_INTERRUPT) return false;
+    bool is_sql_error = error->code == DQLITE_CLIENT_ERROR && error->sqlite_code != DQLC_INTERRUPT;
+    if (client->call.is_script && is_sql_error) return false;
     // A node that stops interrupts the rows of a committed write.
     return error->outcome == DQLITE_CLIENT_OUTCOME_UNKNOWN ||
            (error->outcome == DQLITE_CLIENT_COMMITTED && error->sqlite_code == DQLC_INTERRUPT);
@@ -234,8 +235,9 @@ int dqlc_run(
         dqlc_end_transaction(client);
     }
     if (client->call.is_script) {
-        if (status == DQLITE_CLIENT_OK && (status = dqlc_check_script(client, request->session_id)) != DQLITE_CLIENT_OK) {
-            dqlc_response_free(*response);
+        if (status == DQLITE_CLIENT_OK) {
+            status = dqlc_check_script(client, request->session_id);
+            if (status != DQLITE_CLIENT_OK) dqlc_response_free(*response);
         }
         dqlc_close_session(client, request->session_id);
     }

@@ -69,15 +69,16 @@ int dqlc_check_script(dqlite_client *client, uint64_t session_id) {
     if (!script.has_end) {
         // An older node does not say that, but ROLLBACK fails without a transaction.
         struct dqlc_error error = client->error;
-        script.is_in_transaction =
-            client->link && run(client, session_id, "ROLLBACK", (struct dqlc_sql_traits){.only_reads = true}) == DQLITE_CLIENT_OK;
+        struct dqlc_sql_traits harmless = {.only_reads = true};
+        script.is_in_transaction = client->link && run(client, session_id, "ROLLBACK", harmless) == DQLITE_CLIENT_OK;
         client->error = error;
         outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
     }
     if (!script.is_in_transaction) return DQLITE_CLIENT_OK;
     dqlc_fail(
         &client->error, DQLITE_CLIENT_ERROR,
-        "the script has left a transaction open, which was rolled back; end it with COMMIT, or use dqlite_client_begin()");
+        "the script has left a transaction open, which was rolled back; end it with COMMIT, or use "
+        "dqlite_client_begin()");
     client->error.outcome = outcome;
     return client->error.code;
 }

@@ -180,7 +180,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     /// The ID of the transaction whose statement failed, or `nil` if the statement was not part of a transaction.
     var transactionID: UInt64? { self.content.transactionID }
 
-    /// What the node says that the request has done, or `nil` if it has not said that.
+    /// The node's report on the request, or `nil` if it has sent none.
     var end: StatementEnd? { self.content.end }
 
     /// The reason for a rejection, from a field of the response if it has one.

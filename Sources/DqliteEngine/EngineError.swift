@@ -16,7 +16,7 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     package var missingDatabase: String?
     /// Whether the message includes one of SQLite or of an application, which can quote values and SQL.
     package var mayQuote = false
-    /// What the request has done, if it has asked for that.
+    /// The effects of the request, if it has asked for them.
     package var end: StatementEnd?
 
     public init(code: UInt64, message: String, outcome: WriteOutcome = .notCommitted) {

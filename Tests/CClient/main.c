@@ -94,7 +94,7 @@ int main(int argc, char **argv) {
     } else if (argc == 8 && strcmp(argv[1], "tls") == 0) {
         try_tls(argv + 2);
     } else {
-        fputs("usage: tests mocks | tokens FILE | statements ADDRESSES | failover ADDRESSES | tls ARGUMENT...\n", stderr);
+        fputs("usage: tests mocks | tokens FILE | statements ADDRESSES | failover ADDRESSES | tls ...\n", stderr);
         return 2;
     }
     // A thread that has looked up a name may still be closing its socket.

@@ -51,7 +51,8 @@ static int run(dqlite_client *client, const char *sql) {
 
 static void compare_rows(dqlite_client *client, sqlite3 *plain) {
     const char *sql = "SELECT (SELECT json_group_array(id || name) FROM (SELECT * FROM author ORDER BY id)) ||"
-                      "(SELECT json_group_array(id || author) FROM book) || (SELECT group_concat(sql) FROM sqlite_schema)";
+                      "(SELECT json_group_array(id || author) FROM book) ||"
+                      "(SELECT group_concat(sql) FROM sqlite_schema)";
     sqlite3_stmt *expected;
     CHECK(sqlite3_prepare_v2(plain, sql, -1, &expected, NULL) == SQLITE_OK && sqlite3_step(expected) == SQLITE_ROW);
     dqlite_client_stmt *stmt = prepare(client, sql);

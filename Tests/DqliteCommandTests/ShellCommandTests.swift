@@ -125,7 +125,9 @@ struct ShellCommandTests {
                 let bad = try node.file("bad.csv", "1\n2,3\n")
                 let good = try node.file("good.csv", "a\n5\n")
                 try await shell.enter("BEGIN;")
-                #expect(try await shell.enter(".import \(good) t") == "1 row imported\nshop*> ")
+                #expect(
+                    try await shell.enter(".import \(good) t")
+                        == "1 row imported (header in line 1, separator ',')\nshop*> ")
                 #expect(try await shell.enter(".import \(bad) t").contains("bad.csv, line 2\n"))
                 try await shell.enter("COMMIT;")
                 try await shell.enter("BEGN;")

@@ -44,7 +44,7 @@ struct EngineDatabaseTests {
         let engine = try TestEngine()
         let session = try engine.session(name)
         let error = failure { try session.exec("CREATE TABLE t (a)") }
-        #expect(error?.code == 14 && error?.message.contains("file:\(name)") == true)
+        #expect(error?.code == 14 && error?.message.contains("file:\(name)") == name.hasSuffix("mode=ro"))
         #expect(try engine.engine.databaseNames() == [])
 
         let path = engine.directory + ".db"

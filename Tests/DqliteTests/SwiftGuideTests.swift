@@ -228,9 +228,11 @@ struct SwiftGuideTests {
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { configuration in
             configuration.collations = [DqliteCollation("decimal", version: 1) { Decimal(string: $0) ?? 0 }]
         } _: { _, database in
-            try await database.execute("CREATE TABLE t (a TEXT COLLATE decimal UNIQUE); INSERT INTO t VALUES (10), (9), (8)")
+            try await database.execute("CREATE TABLE t (a TEXT COLLATE decimal UNIQUE)")
+            try await database.execute("INSERT INTO t VALUES (10), (9), (8)")
             let query: DqliteQuery = "SELECT a FROM t WHERE a > \(Decimal(8)) ORDER BY a"
-            #expect(try await database.values(query, as: Decimal.self, options: .sendingSQLUnchanged).collect() == [9, 10])
+            let found = try await database.values(query, as: Decimal.self, options: .sendingSQLUnchanged).collect()
+            #expect(found == [9, 10])
             let plan = try await database.query("EXPLAIN QUERY PLAN \(query)", options: .sendingSQLUnchanged)
             let steps = try await plan.decode((Int, Int, Int, String).self).collect()
             #expect(steps.map { $0.3.prefix(6) } == ["SEARCH"])

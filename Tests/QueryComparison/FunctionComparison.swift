@@ -19,7 +19,7 @@ struct FunctionComparison {
         self.random = random
     }
 
-    /// Generates a function, by default with the newest rules.
+    /// Generates a function, by default with the newest rules. It may compare values of any types.
     private func function(
         _ sql: String, returnsRows: Bool, _ analyzer: QueryAnalyzer? = nil
     ) throws(Mistake) -> QueryFunction {
@@ -29,7 +29,8 @@ struct FunctionComparison {
         ErrorOutput.begin(file, at: 0)
         var parser = QueryFileParser(file)
         guard let query = parser.parse(&diagnostics).first else { throw Mistake(0, "\(diagnostics.list)") }
-        return try (analyzer ?? self.analyzers[self.analyzers.count - 1]).function(for: query, &diagnostics)
+        let inference = (analyzer ?? self.analyzers[self.analyzers.count - 1]).inference(for: query).types
+        return try inference.function(for: query, &diagnostics)
     }
 
     /// Returns the function of a valid statement for each case of `Defaults`, or none if the generator rejects it.

@@ -124,6 +124,28 @@ import Testing
         }
     }
 
+    /// No form of the parameter makes these right for all values.
+    @Test(arguments: [
+        ("Decimal", "price < :p * 2"), ("Decimal", "price = :p + 0.0"), ("Decimal", "price BETWEEN :p AND 20"),
+        ("Decimal", "id IN (WITH a (x) AS (SELECT :p) SELECT id FROM o, a WHERE price > x)"),
+        ("Date", "id IN (SELECT id FROM o, (SELECT :p AS x) WHERE data ->> 'due' < x)"),
+        ("Decimal", "price > :p ORDER BY price"),
+        ("Decimal", "(price, id) > (:p, 1) ORDER BY CAST(price AS NUMERIC), id"),
+        ("Decimal", "(price, id) > (:p, 1) ORDER BY price + 0, id"),
+        ("[UUID] json", "owner NOT IN (SELECT value FROM json_tree(:p))"), ("[UUID] json", "owner = :p ->> 0"),
+    ])
+    func comparisonThatOnlyTheSchemaShowsIsReported(_ type: String, _ condition: String) {
+        func messages(_ defaults: Int) -> [String] {
+            SampleSchema.generate(
+                "-- param: p \(type)\nSELECT id FROM o WHERE \(condition)",
+                settings: "defaults: \(defaults)\ncolumn: o.price Decimal",
+                schema: "CREATE TABLE o (id INTEGER PRIMARY KEY, price TEXT NOT NULL, owner UUID NOT NULL, data TEXT)"
+            ).messages
+        }
+        #expect(messages(3).map { $0.contains(type.hasSuffix("json") ? "warning:" : "error:") } == [true])
+        #expect(messages(2).map { $0.contains("warning:") } == [true])
+    }
+
     @Test func planIsThatOfTheSentSQL() {
         let schema = "CREATE TABLE j (id INTEGER PRIMARY KEY, data TEXT); CREATE INDEX due ON j (data ->> 'due')"
         func messages(_ annotation: String) -> [String] {

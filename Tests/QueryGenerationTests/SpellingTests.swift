@@ -71,7 +71,7 @@ struct SpellingTests {
 
     @Test(arguments: operands)
     func eachSpellingIsRightRefusedOrListed(_ operand: Operand) async throws {
-        let listed = try DocumentationPage.table(after: "### What only the schema decides", in: "docs/values.md")
+        let listed = try DocumentationPage.table(after: "### Limits without the schema", in: "docs/values.md")
         try await Items.with(view: operand.sql) { items in
             var (random, right) = (SeededRandom(seed: 2), 0)
             for spelling in Self.spellings + Self.arraySpellings {
@@ -203,7 +203,8 @@ private struct Items {
         let schema = """
             CREATE TABLE item (
                 id INTEGER PRIMARY KEY, price MONEY_TEXT NOT NULL, exact MONEY_TEXT COLLATE decimal NOT NULL,
-                amount DECIMAL NOT NULL, at DATETIME NOT NULL, owner UUID NOT NULL, data TEXT NOT NULL, same TEXT NOT NULL
+                amount DECIMAL NOT NULL, at DATETIME NOT NULL, owner UUID NOT NULL,
+                data TEXT NOT NULL, same TEXT NOT NULL
             );
             CREATE VIEW shown AS SELECT id, \(view) AS v FROM item
             """

@@ -13,6 +13,8 @@ extension Interpreter {
         var hasOwnCollation = false
         /// Whether the comparison converts text to a number if it can, or `nil` if earlier instructions decide that.
         var convertsText: Bool?
+        /// Whether an instruction asks which value is less. The search of an index does not show that.
+        var isOrdered = false
     }
 
     /// Records the operands of an instruction that compares two registers.
@@ -47,7 +49,8 @@ extension Interpreter {
                 writer: value.writer < 0 ? nil : self.program[Int(value.writer)],
                 isFormattedNumber: self.formatsNumber[Int(value.writer)] == true,
                 hasOwnCollation: !["", "BINARY", "NOCASE", "RTRIM"].contains(collation.uppercased()),
-                convertsText: instruction.map { $0.p5 & 0x47 >= 0x43 })
+                convertsText: instruction.map { $0.p5 & 0x47 >= 0x43 },
+                isOrdered: [.lt, .le, .gt, .ge].contains(instruction?.opcode))
         }
     }
 

@@ -113,7 +113,9 @@ struct MigrationScript {
             let offset = token.range.lowerBound
             guard token.kind == .comment else {
                 count += 1
-                if token.kind == .word || token.range.count == 1, file.bytes[(token.range.upperBound - 1)...].starts(with: "${".utf8) {
+                if token.kind == .word || token.range.count == 1,
+                    file.bytes[(token.range.upperBound - 1)...].starts(with: "${".utf8)
+                {
                     throw Mistake(offset, "placeholders are not supported; write the value in place of ${…}")
                 }
                 if hasPlaceholders, token.kind != .word, file.bytes[token.range].contains("${".utf8) {

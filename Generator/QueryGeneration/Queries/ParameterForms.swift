@@ -7,20 +7,20 @@ internal import DqliteSQL
 struct ParameterForms {
     private static let marks = ("/*<*/", "/*>*/")
 
-    private let function: QueryFunction
-    private let query: Query
-    private let schema: Schema
+    let function: QueryFunction
+    let query: Query
+    let schema: Schema
     /// The parameter of the function for each placeholder. Each has a number of its own in `text`.
-    private var sources: [Int] = []
+    private(set) var sources: [Int] = []
     private var text = ""
-    private var interpreter: Interpreter?
+    private(set) var interpreter: Interpreter?
     private var sql: AdaptedSQL?
 
     /// The parameters whose comparisons have changed.
     private(set) var adapted: Set<Int> = []
     /// Why the statement is wrong, or `nil` if nothing shows that.
     private(set) var mistake: Mistake?
-    private(set) var warnings: [Mistake] = []
+    var warnings: [Mistake] = []
     /// Whether no SQL is right, or the right one depends on how a type of the program is stored.
     private(set) var isUndecided = false
 
@@ -37,8 +37,8 @@ struct ParameterForms {
         let types = self.sources.map { function.parameters[$0].type }
         let known = types.indices.filter { Self.parameter(types[$0]) != nil }
         let own = types.indices.filter { Self.isOwn(types[$0]) }
-        let storesDecimals = !function.isReadOnly && self.schema.columns.contains(where: Self.isDecimalText)
-        guard !known.isEmpty || !own.isEmpty || storesDecimals else { return }
+        let hasDecimals = self.schema.columns.contains { Self.isDecimalText($0) && query.sql.firstName($0.name) != nil }
+        guard !known.isEmpty || !own.isEmpty || hasDecimals else { return }
         self.interpreter = catalog.database.comparisons(
             in: self.text, types.map(ConstantComparisons.field), self.schema)
         self.checkArithmetic()
@@ -47,6 +47,7 @@ struct ParameterForms {
         let sql = self.adapt(known.map { ($0, Self.parameter(types[$0])!) })
         (self.sql, self.adapted) = (sql, Set(sql.adapted.map { self.sources[$0] }))
         self.mistake = sql.problem.map { Mistake(self.offset(of: known[0]), $0) } ?? self.pagingMistake(sql)
+        self.mistake = self.mistake ?? self.decimalWithNumber() ?? self.unadaptedParameter(known, types, sql)
         self.checkArrays(
             known.filter { Self.parameter(types[$0])?.shape == .array && !self.adapted.contains(self.sources[$0]) })
         self.isUndecided =
@@ -60,7 +61,7 @@ struct ParameterForms {
 
     // MARK: Types
 
-    private static func parameter(_ type: ValueType) -> SQLParameter? {
+    static func parameter(_ type: ValueType) -> SQLParameter? {
         let meanings: [String: SQLParameter.Meaning] = [
             "Decimal": .decimal, "Date": .date, "DqliteDay": .day, "UUID": .uuid,
         ]
@@ -80,7 +81,7 @@ struct ParameterForms {
         type.form == nil && type.name != SwiftType.value.name && ConstantComparisons.classes[type.name] == nil
     }
 
-    private static func isDecimalText(_ column: Schema.Column) -> Bool {
+    static func isDecimalText(_ column: Schema.Column) -> Bool {
         column.type.name == "Decimal" && column.type.form ?? .standard == .standard && column.type.classes == .text
     }
 
@@ -99,14 +100,17 @@ struct ParameterForms {
         return AdaptedSQL(self.text, parameters: meanings)
     }
 
-    private func comparisons(of index: Int) -> [(own: Interpreter.Operand, other: Interpreter.Operand)] {
-        (self.interpreter?.comparedOperands ?? []).flatMap { [($0[0], $0[1]), ($0[1], $0[0])] }.filter {
-            $0.0.parameters.contains(index + 1)
-        }
+    /// Each comparison, from both of its sides.
+    var sides: [(own: Interpreter.Operand, other: Interpreter.Operand)] {
+        (self.interpreter?.comparedOperands ?? []).flatMap { [($0[0], $0[1]), ($0[1], $0[0])] }
+    }
+
+    func comparisons(of index: Int) -> [(own: Interpreter.Operand, other: Interpreter.Operand)] {
+        self.sides.filter { $0.own.parameters.contains(index + 1) }
     }
 
     /// Returns what is certain about the other side of a comparison, or `nil` if nothing is.
-    private func kind(
+    func kind(
         of other: Interpreter.Operand, comparedWith own: Interpreter.Operand, _ meaning: SQLParameter.Meaning
     ) -> SQLValueKind? {
         let (value, classes) = (other.value, other.value.classes.notNull)
@@ -122,66 +126,6 @@ struct ParameterForms {
             ?? (own.value.classes.intersects(.number) && value.origin.column != nil && classes.isSubset(of: .number))
         if other.hasOwnCollation && classes == .text || isConverted { return .settled }
         return classes == .text ? .text : classes.isSubset(of: .number) ? .number : nil
-    }
-
-    // MARK: Checks
-
-    private func offset(of index: Int) -> Int {
-        let tokens = try? ParameterNumbers(self.query).tokens[self.sources[index]]
-        return self.query.sql.offset(tokens?.first ?? 0)
-    }
-
-    /// Finds text that the statement filters as numbers, but sorts as text.
-    private func pagingMistake(_ adapted: AdaptedSQL) -> Mistake? {
-        let (keys, sql) = (self.interpreter?.sortKeys ?? [], self.query.sql)
-        for index in adapted.orderedWithText.sorted() {
-            guard let origin = self.comparisons(of: index).first?.other.value.origin else { continue }
-            let column = origin.column.map { self.schema.columns[$0] }
-            // With the index of a constraint, SQLite needs no sorter.
-            let isNamed = UnsortedStatement.sortingTokens(sql).contains { token in
-                sql.name(token)?.lowercased() == column?.name.lowercased() ?? "" && sql.depths[token] == 0
-                    && !sql.isSymbol(token + 1, "+") && !sql.isSymbol(token + 1, "*")
-            }
-            guard isNamed || keys.contains(where: { $0.origin == origin && $0.classes.notNull == .text }) else {
-                continue
-            }
-            return Mistake(
-                self.offset(of: index),
-                "\(column.map { "\($0.table).\($0.name)" } ?? "this value") is compared as a number, but sorted as text, so "
-                    + "pages would miss rows; use the stored form cents or a collation for decimals, or page with a row "
-                    + "value such as (price, id) > (:price, :id)")
-        }
-        return nil
-    }
-
-    private mutating func checkArithmetic() {
-        for index in self.interpreter?.computedColumns.sorted() ?? []
-        where Self.isDecimalText(self.schema.columns[index]) {
-            let column = self.schema.columns[index]
-            self.warnings.append(
-                Mistake(
-                    self.query.sql.offset(self.query.sql.firstName(column.name) ?? 0),
-                    "SQLite computes \(column.table).\(column.name) with about 15 digits, and stores text such as 0.0, "
-                        + "which equals no Decimal; compute it in Swift, or use the stored form cents"))
-        }
-    }
-
-    /// Warns about arrays whose elements may reach a comparison on a way that no rule follows.
-    private mutating func checkArrays(_ indexes: [Int]) {
-        let meetsColumn = self.interpreter?.comparedOperands.contains { operands in
-            operands.contains { $0.value.isJSON }
-                && operands.contains { $0.value.origin.column != nil && !$0.value.isJSON }
-        }
-        guard let index = indexes.first, meetsColumn == true, self.comparisons(of: index).isEmpty,
-            self.query.sql.firstName("json_each") != nil,
-            self.function.parameters[self.sources[index]].type.identifiers.last != "DqliteDay"
-        else { return }
-        let name = self.function.parameters[self.sources[index]].name
-        self.warnings.append(
-            Mistake(
-                self.offset(of: index),
-                "the elements of \(name) have another form in JSON than in a column, so they may match no row; "
-                    + "write IN (:\(name)), and annotate the type of one element"))
     }
 
     // MARK: SQL
@@ -207,7 +151,8 @@ struct ParameterForms {
         guard self.hasChanged else { return "" }
         let names = self.adapted.sorted().map { self.function.parameters[$0].name }.joined(separator: " and ")
         return
-            ". The function adapts the comparisons with \(names); if the stored form is enough, write \"-- comparisons: unchanged\""
+            ". The function adapts the comparisons with \(names); if the stored form is enough, write "
+            + "\"-- comparisons: unchanged\""
     }
 
     /// Replaces the SQL of the function.

@@ -27,10 +27,7 @@ struct QueryAnalyzer {
     ///
     /// - Throws: The first mistake.
     func function(for query: Query, _ diagnostics: inout Diagnostics) throws(Mistake) -> QueryFunction {
-        let text = query.sql.file.text(query.sql.range)
-        // Only a statement with INDEXED BY needs all indexes.
-        let plain = self.plain.first { (try? $0.database.prepare(text)) != nil } ?? self.indexed
-        let inference = self.inference(in: self.defaults == .third ? plain : self.indexed, self.defaults, self.warnings)
+        let (inference, plain) = self.inference(for: query)
         var function = try inference.function(for: query, &diagnostics)
         let released = function
         if self.defaults != .third { self.addTypes(to: &function, of: query, in: plain) }
@@ -62,6 +59,14 @@ struct QueryAnalyzer {
             diagnostics.warning(query.sql.file, offset, message + forms.adviceForPlan)
         }
         return function
+    }
+
+    /// Returns what infers the types of a statement, and the catalog in which its comparisons are checked.
+    func inference(for query: Query) -> (types: FunctionInference, plain: Catalog) {
+        let text = query.sql.file.text(query.sql.range)
+        // Only a statement with INDEXED BY needs all indexes.
+        let plain = self.plain.first { (try? $0.database.prepare(text)) != nil } ?? self.indexed
+        return (self.inference(in: self.defaults == .third ? plain : self.indexed, self.defaults, self.warnings), plain)
     }
 
     private func inference(in catalog: Catalog, _ defaults: Defaults, _ warnings: ColumnWarnings) -> FunctionInference {

@@ -20,7 +20,8 @@ struct SharedRows {
             guard theirs == ours else {
                 throw Mistake(
                     offset,
-                    "\(owner) uses the type \(type) with \(theirs), but this statement has \(ours); rename one of the types"
+                    "\(owner) uses the type \(type) with \(theirs), but this statement has \(ours); "
+                        + "rename one of the types"
                 )
             }
             if known[index].type.isOptional { columns[index].type.isOptional = true }

@@ -1,5 +1,5 @@
-/// Finds the types of the parameters that a statement assigns to the columns of a view. Its bytecode only passes them on
-/// to a trigger.
+/// Finds the types of the parameters that a statement assigns to the columns of a view. Its bytecode only passes them
+/// on to a trigger.
 struct ViewParameters {
     private let text: BoundSQL
     private let database: Database

@@ -216,8 +216,8 @@ DQLITE_CLIENT_API void dqlite_client_clear_bindings(dqlite_client_stmt *stmt);
 DQLITE_CLIENT_API int dqlite_client_execute(dqlite_client_stmt *stmt);
 
 // Return the results of sqlite3_changes() and sqlite3_last_insert_rowid() for the last successful dqlite_client_exec()
-// or dqlite_client_execute(), or for the last INSERT, UPDATE, or DELETE that dqlite_client_step() has run. With RETURNING,
-// they return -1 and 0 until its last row has arrived, and always with nodes up to 0.4.0.
+// or dqlite_client_execute(), or for the last INSERT, UPDATE, or DELETE that dqlite_client_step() has run. With
+// RETURNING, they return -1 and 0 until its last row has arrived, and always with nodes up to 0.4.0.
 DQLITE_CLIENT_API int64_t dqlite_client_changes(const dqlite_client *client);
 DQLITE_CLIENT_API int64_t dqlite_client_last_insert_rowid(const dqlite_client *client);
 
@@ -282,8 +282,8 @@ enum {
 // Begins a transaction. All statements belong to it until you call dqlite_client_commit() or dqlite_client_rollback().
 // If it ends earlier, for example because the leader fails, they fail instead of being committed separately. They may
 // use savepoints and TEMP objects, which end with the transaction. COMMIT or ROLLBACK at the end of a call ends it
-// too, except that nodes up to 0.4.0 do not report that. SQLite ignores PRAGMA foreign_keys in a transaction, so rebuild
-// a table with one script for dqlite_client_exec() instead.
+// too, except that nodes up to 0.4.0 do not report that. SQLite ignores PRAGMA foreign_keys in a transaction, so
+// rebuild a table with one script for dqlite_client_exec() instead.
 DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
 // Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the

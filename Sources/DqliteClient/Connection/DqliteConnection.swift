@@ -420,7 +420,7 @@ public final class DqliteConnection: DqliteQueryable {
 
 /// The result of a statement that has succeeded.
 protocol StatementResult {
-    /// What the node says that the statement has done, or `nil` if it has not said that.
+    /// The node's report on the statement, or `nil` if it has sent none.
     var end: StatementEnd? { get }
 }
 

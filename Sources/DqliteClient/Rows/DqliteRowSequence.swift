@@ -27,7 +27,7 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
     /// The columns of the result.
     public let columns: DqliteColumns
     private let source: Source
-    /// What the node says about a statement without columns, such as COMMIT.
+    /// The node's report on a statement without columns, such as COMMIT.
     private(set) var end: StatementEnd?
 
     init(columns: DqliteColumns, source: RowSource, end: StatementEnd? = nil) {

@@ -72,7 +72,7 @@ final class RowIterator {
 
     var columns: DqliteColumns? { self.reader.columns }
 
-    /// What the node says about a statement without columns. Use this directly after ``begin()``.
+    /// The node's report on a statement without columns. Use this directly after ``begin()``.
     var end: StatementEnd? {
         guard self.reader.encoding == .protobuf, self.columns?.count ?? 0 == 0 else { return nil }
         return try? self.current?.body.protobufMessage(RowsResponse.self).end

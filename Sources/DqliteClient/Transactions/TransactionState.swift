@@ -92,7 +92,7 @@ final class TransactionState: Sendable {
 
     /// Records the end of a statement. If the statement failed, checks whether this ended the transaction.
     ///
-    /// - Parameter end: What the node says about the statement. Without it, only the SQL can tell.
+    /// - Parameter end: The node's report on the statement. Without it, only the SQL can tell.
     func ended(_ query: DqliteQuery, _ end: StatementEnd?, _ error: DqliteError? = nil) {
         let hasCommitted = end?.hasCommitted ?? query.mayCommit
         self.state.withLock { state in

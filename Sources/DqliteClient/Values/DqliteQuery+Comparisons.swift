@@ -87,7 +87,7 @@ extension TypedText {
 }
 
 extension DqliteForm {
-    /// A `Decimal` as text that SQLite can convert to a number without rounding it. A statement fails for another value.
+    /// A `Decimal` as text that SQLite can convert to a number without rounding it. Other values are an error.
     ///
     /// Generated functions use this form for a comparison with a number that SQLite has computed.
     public enum ShortDecimal: DqliteStoredForm {

@@ -34,7 +34,7 @@ extension StatementRunner {
         execution.effects.hasChangedSession = true
     }
 
-    /// What the request has done so far, or `nil` if its client has not asked.
+    /// The effects of the request so far, or `nil` if its client has not asked.
     var end: StatementEnd? {
         let execution = self.running
         guard execution.context.wantsEnd, execution.context.resolvesAfter == nil else { return nil }

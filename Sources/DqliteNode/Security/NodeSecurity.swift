@@ -156,7 +156,7 @@ final class NodeSecurity: Sendable, CustomReflectable {
             warn("The list of permissions is empty", self.permissionsWarning)
             unchecked = self.permissions.withLock { $0.isEmpty ? nil : $0 }
             for (client, grants) in unchecked?.summaries ?? [] {
-                logger.info("A client has permissions", metadata: ["client": "\(client)", "grants": "\(grants)"])
+                logger.notice("A client has permissions", metadata: ["client": "\(client)", "grants": "\(grants)"])
             }
         }
         warnAboutCertificate()

@@ -11,7 +11,8 @@ struct Permissions: Equatable, Sendable {
 
         /// The databases, in quotes that make every space and comma visible.
         var pattern: String {
-            String(decoding: self.database, as: UTF8.self).debugDescription + (self.isPrefix ? "*" : "")
+            if self.isPrefix, self.database.isEmpty { return "*" }
+            return String(decoding: self.database, as: UTF8.self).debugDescription + (self.isPrefix ? "*" : "")
         }
 
         func applies(to name: String) -> Bool {
@@ -124,7 +125,7 @@ struct Permissions: Equatable, Sendable {
         }
     }
 
-    /// What each client may do, as it was read, in the order of the names.
+    /// The grants of each client, as they were read, in the order of the names.
     var summaries: [(client: String, grants: String)] {
         self.grants.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { client, grants in
             let words = grants.map {

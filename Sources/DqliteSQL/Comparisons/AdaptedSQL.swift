@@ -36,7 +36,7 @@ package struct SQLParameter {
     package init(_ meaning: Meaning, shape: Shape = .value) { (self.meaning, self.shape) = (meaning, shape) }
 }
 
-/// What is known about a value in a comparison.
+/// The known kind of a value in a comparison.
 package enum SQLValueKind {
     /// A name that may be a column. If it is, SQLite converts a parameter to its type.
     case column
@@ -65,7 +65,7 @@ package struct AdaptedSQL {
         case value(Int, SQLParameter.Form)
     }
 
-    /// Gives each value one name. SQLite matches a term of ORDER BY with a result only if their parameters are the same.
+    /// Gives each value one name. SQLite matches a term of ORDER BY with a result only if their parameters match.
     package struct Names {
         private var counts: [String: Int] = [:]
         private var used: Set<String> = []
@@ -98,6 +98,8 @@ package struct AdaptedSQL {
     package let adapted: Set<Int>
     /// The indexes of the decimals that are now less or greater than text by number, unlike in ORDER BY.
     package let orderedWithText: Set<Int>
+    /// The indexes of the decimals in row values that stay less or greater than text as in ORDER BY.
+    package let orderedAsText: Set<Int>
 
     /// - Parameter parameters: The meanings of some values, by index.
     package init(_ sql: String, parameters: [Int: SQLParameter]) {
@@ -107,5 +109,6 @@ package struct AdaptedSQL {
         self.pieces = parser.rules.hasChanged ? pieces.flatMap(\.flattened) : nil
         (self.problem, self.valueCount) = (parser.rules.problem, valueCount)
         (self.adapted, self.orderedWithText) = (parser.rules.adapted, parser.rules.orderedWithText)
+        self.orderedAsText = parser.rules.orderedAsText
     }
 }

@@ -13,6 +13,7 @@ struct ComparisonRules {
     /// See ``AdaptedSQL``.
     private(set) var adapted: Set<Int> = []
     private(set) var orderedWithText: Set<Int> = []
+    private(set) var orderedAsText: Set<Int> = []
 
     mutating func reject(_ reason: String) { self.problem = self.problem ?? reason }
 
@@ -164,7 +165,10 @@ struct ComparisonRules {
                 let (value, other) = y.parameters.isEmpty ? (x, y) : (y, x)
                 let type = value.parameters.first?.type
                 let kind = type?.meets ?? other.kind
-                if kind == .column || kind == .text && other.name != nil { return plain }
+                if kind == .column || kind == .text && other.name != nil {
+                    if isOrder, kind == .text { self.orderedAsText.formUnion(value.parameters.map(\.index)) }
+                    return plain
+                }
                 let changed: SQLExpression?
                 if type?.meaning == .decimal, other.name != nil, let number = self.converted(value, toMatch: other) {
                     let same: SQLExpression = "iif(typeof\(other) = 'text', \(value), \(number))"

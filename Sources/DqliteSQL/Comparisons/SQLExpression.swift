@@ -75,7 +75,7 @@ struct SQLExpression: ExpressibleByStringInterpolation {
 }
 
 extension [SQLExpression] {
-    /// What is known about a value that is one of these.
+    /// The known kind of a value that is one of these.
     var commonKind: SQLValueKind {
         if self.contains(where: { $0.kind == .json }) { return .json }
         let values = self.filter { $0.kind != .settled || !$0.isSimple }

@@ -87,6 +87,7 @@ struct MessageFactory {
         // Use the order of the schema, because later fields depend on earlier ones.
         for field in message.field {
             let native = NativeOptions(field.options)
+            if field.proto3Optional, content.revision != nil { continue }
             if field.hasOneofIndex {
                 guard choices[field.oneofIndex]?.number == field.number else { continue }
             } else if let revision = content.revision {

@@ -4,9 +4,9 @@ import DqliteWire
 /// Checks that the row encoders write the same bytes as the structure's own encoder, and never write beyond the size
 /// that they computed.
 func compareEncoders(_ rows: RowsResponse) throws {
-    // The row encoders do not write this field.
+    // The row encoders do not write these fields.
     var rows = rows
-    rows.declaredTypes = []
+    (rows.declaredTypes, rows.end) = ([], nil)
     guard rows.columns.count > 0, rows.values.count % rows.columns.count == 0 else { return }
     if let bytes = try? rows.dqliteBytes() {
         guard encode(rows, with: DqliteRowsEncoder.self) == bytes else {

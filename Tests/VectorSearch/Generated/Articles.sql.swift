@@ -27,6 +27,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> Int {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO article (title) VALUES (:title)", isReadOnly: false)
         query.bindings.append(title)
+        query.sendsSQLUnchanged = true
         let result = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
         return result.changes == 0 ? 0 : Int(result.lastInsertRowID)
     }
@@ -41,6 +42,7 @@ extension DqliteQueryable {
                 SELECT title FROM article WHERE title REGEXP :pattern ORDER BY title
                 """, isReadOnly: true)
         query.bindings.append(pattern)
+        query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -63,6 +65,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(id)
         query.bindings.append(json)
+        query.sendsSQLUnchanged = true
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -79,6 +82,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(json)
         query.bindings.append(count)
+        query.sendsSQLUnchanged = true
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -92,6 +96,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO article (title) VALUES (:title)", isReadOnly: false)
         query.bindings.append(title)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { $0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID) }
     }
@@ -105,6 +110,7 @@ extension DqliteBatch {
                 SELECT title FROM article WHERE title REGEXP :pattern ORDER BY title
                 """, isReadOnly: true)
         query.bindings.append(pattern)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
     }
@@ -129,6 +135,7 @@ extension DqliteBatch {
                 """, isReadOnly: false)
         query.bindings.append(id)
         query.bindings.append(json)
+        query.sendsSQLUnchanged = true
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }
@@ -145,6 +152,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(json)
         query.bindings.append(count)
+        query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -913,7 +913,7 @@ struct  Dqlite__FailureResponse
 
 
 /*
- * What a request with SQL has done, so that clients need not infer that from the SQL.
+ * The effects of a request with SQL, so that clients need not infer them from the SQL.
  */
 struct  Dqlite__StatementEnd
 {

@@ -2,7 +2,7 @@
 
 public import DqliteWire
 
-/// What a request with SQL has done, so that clients need not infer that from the SQL.
+/// The effects of a request with SQL, so that clients need not infer them from the SQL.
 public struct StatementEnd: Hashable, Sendable {
     /// Whether the session has an open transaction now.
     public var inTransaction: Bool
