@@ -146,6 +146,34 @@ import Testing
         #expect(messages(2).map { $0.contains("warning:") } == [true])
     }
 
+    @Test func viewTypesItsParametersButCountsNoRows() {
+        let schema = """
+            CREATE TABLE t (id INTEGER PRIMARY KEY, name TEXT NOT NULL);
+            CREATE VIEW v AS SELECT id, name FROM t;
+            CREATE TRIGGER g INSTEAD OF UPDATE ON v BEGIN UPDATE t SET name = new.name WHERE id = old.id; END;
+            """
+        let text = "-- name: rename :execrows\n-- scan: ok\nUPDATE v SET name = :name WHERE id = :id;"
+        let result = QueryGeneration(
+            migrations: [SourceFile(path: "1_a.sql", text: schema)], queries: [SourceFile(path: "q.sql", text: text)],
+            configuration: SourceFile(path: "queries.conf", text: "defaults: 2"))
+        let code = result.files.map(\.text).joined()
+        #expect(result.diagnostics.map { $0.description.contains("warning: SQLite counts no changed rows") } == [true])
+        #expect(code.contains("name: String, id: Int") && code.contains("name: DqliteValue, id: Int"))
+        #expect(code.contains(#"deprecated, message: "SQLite counts no changed rows for a view""#))
+    }
+
+    @Test func decimalsAsTextNeedACollationAndNoArithmetic() {
+        func generate(_ sql: String) -> (code: String, messages: [String]) {
+            SampleSchema.generate(
+                "-- param: d Decimal\n" + sql, settings: "defaults: 3\ncolumn: t.a Decimal\ncollation: decimal",
+                schema: "CREATE TABLE t (id INTEGER PRIMARY KEY, a TEXT COLLATE decimal NOT NULL)")
+        }
+        let page = "SELECT id FROM t WHERE a > :d ORDER BY a"
+        #expect(generate(page).messages == [] && generate(page).code.contains(page))
+        let messages = generate("UPDATE t SET a = a - :d RETURNING id").messages
+        #expect(messages.map { $0.contains("warning: SQLite computes t.a") } == [true])
+    }
+
     @Test func planIsThatOfTheSentSQL() {
         let schema = "CREATE TABLE j (id INTEGER PRIMARY KEY, data TEXT); CREATE INDEX due ON j (data ->> 'due')"
         func messages(_ annotation: String) -> [String] {
