@@ -3,6 +3,7 @@ import Foundation
 import Logging
 import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 /// Performs the procedures of `docs/operations.md` and `docs/recovery.md`.
@@ -159,7 +160,7 @@ struct ProcedureTests {
         }
     }
 
-    @Test func savesRestoresImportsAndDeletesDatabases() async throws {
+    @Test(.realTime("base64 in a pipeline")) func savesRestoresImportsAndDeletesDatabases() async throws {
         try await PrintedCluster.with { cluster in
             try await cluster.run("head -c 32 /dev/urandom | base64 > secret")
             try cluster.start(1, 2, 3)
