@@ -14,7 +14,7 @@ package enum SQLText {
         self.first(in: sql, from: start)?.range.lowerBound ?? sql.count
     }
 
-    /// Returns `true` if the text contains no more statements.
+    /// Returns `true` if only white space, comments, and semicolons follow `start`.
     package static func isBlank(_ sql: UnsafeRawBufferPointer, from start: Int = 0) -> Bool {
         self.first(in: sql, from: start) == nil
     }
