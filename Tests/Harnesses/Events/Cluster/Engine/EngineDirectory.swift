@@ -15,7 +15,10 @@ final class EngineDirectory {
     private static let parent: String = {
         let memory = "/dev/shm"
         let files = FileManager.default
-        guard files.isWritableFile(atPath: memory) else { return files.temporaryDirectory.path }
+        // Above the simulated system, all processes with one seed have the same ID and the same UUIDs.
+        guard getenv("SIMULATED_SEED") == nil, files.isWritableFile(atPath: memory) else {
+            return files.temporaryDirectory.path
+        }
         for name in (try? files.contentsOfDirectory(atPath: memory)) ?? [] where name.hasPrefix(EngineDirectory.prefix)
         {
             guard
