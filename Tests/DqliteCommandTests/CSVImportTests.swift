@@ -111,6 +111,7 @@ struct CSVImportTests {
             let whole = try node.file("t.csv", many, encoding: .utf16)
             let sums = try await node.sql("--no-header", ".import \(whole) t\nSELECT sum(a), sum(length(b)) FROM t")
             #expect(sums.output == "\(2500 * 2501 / 2)\t\(2500 * 62)\n" && sums.status == 0)
+            #expect(sums.errors == "2500 rows imported (header in line 1, separator ',')\n")
         }
     }
 

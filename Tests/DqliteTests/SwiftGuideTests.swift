@@ -85,6 +85,9 @@ struct SwiftGuideTests {
             try await database.execute("INSERT INTO book (title, year) \(rows: books.map { ($0.title, $0.year) })")
             let found = try await database.values("SELECT title FROM book WHERE id IN \(list: ids)", as: String.self)
             #expect(try await found.collect() == ["Emma", "Ubik"])
+            let sql = "WITH a AS (SELECT replace(title, 'a', 'b') FROM book) SELECT * FROM a"
+            let titles = try await database.values(DqliteQuery(unsafeSQL: sql, isReadOnly: true), as: String.self)
+            #expect(try await titles.collect().contains("Emmb"))
 
             let options = DqliteCallOptions(readConsistency: .stale(maximumLag: .seconds(1)))
             let recent = try await database.value("SELECT count(*) FROM book", as: Int.self, options: options)
@@ -249,6 +252,8 @@ struct SwiftGuideTests {
             let sum: DqliteQuery = "SELECT coalesce(sum(cents), 0) FROM sale"
             let revenue = try await database.value(sum, as: DqliteStored<DqliteForm.Cents>.self)
             #expect(revenue.value == Decimal(string: "1499.25"))
+            let amounts = try await database.values("SELECT amount FROM sale WHERE amount NOTNULL", as: Decimal.self)
+            #expect(try await amounts.reduce(0, +) == Decimal(string: "28.08641972530864195"))
         }
     }
 
