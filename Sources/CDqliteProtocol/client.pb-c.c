@@ -4444,7 +4444,7 @@ const ProtobufCMessageDescriptor dqlite__weight_request__descriptor =
   (ProtobufCMessageInit) dqlite__weight_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[9] =
+static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[10] =
 {
   {
     "code",
@@ -4554,9 +4554,22 @@ static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptor
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "awaits_definition",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__FailureResponse, awaits_definition),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   4,   /* field[4] = awaited_write_lock */
+  9,   /* field[9] = awaits_definition */
   0,   /* field[0] = code */
   8,   /* field[8] = end */
   6,   /* field[6] = failed_statement */
@@ -4569,7 +4582,7 @@ static const unsigned dqlite__failure_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__failure_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 9 }
+  { 0, 10 }
 };
 const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
 {
@@ -4579,7 +4592,7 @@ const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
   "Dqlite__FailureResponse",
   "dqlite",
   sizeof(Dqlite__FailureResponse),
-  9,
+  10,
   dqlite__failure_response__field_descriptors,
   dqlite__failure_response__field_indices_by_name,
   1,  dqlite__failure_response__number_ranges,

@@ -691,6 +691,8 @@ public nonisolated struct Dqlite_FailureResponse: Sendable {
   /// Clears the value of `end`. Subsequent reads from it will return its default value.
   public mutating func clearEnd() {self._end = nil}
 
+  public var awaitsDefinition: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -2506,7 +2508,7 @@ nonisolated extension Dqlite_WeightRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FailureResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0\u{1}end\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0\u{1}end\0\u{3}awaits_definition\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2523,6 +2525,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.failedStatement) }()
       case 8: try { try decoder.decodeSingularBoolField(value: &self.isSafeToLog) }()
       case 9: try { try decoder.decodeSingularMessageField(value: &self._end) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.awaitsDefinition) }()
       default: break
       }
     }
@@ -2560,6 +2563,9 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     try { if let v = self._end {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
     } }()
+    if self.awaitsDefinition != false {
+      try visitor.visitSingularBoolField(value: self.awaitsDefinition, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2573,6 +2579,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if lhs.failedStatement != rhs.failedStatement {return false}
     if lhs.isSafeToLog != rhs.isSafeToLog {return false}
     if lhs._end != rhs._end {return false}
+    if lhs.awaitsDefinition != rhs.awaitsDefinition {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

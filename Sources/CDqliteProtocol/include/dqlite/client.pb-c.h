@@ -902,6 +902,11 @@ struct  Dqlite__FailureResponse
    * of SQLite, of triggers, and of an application's functions can quote both. Older nodes never set this field.
    */
   protobuf_c_boolean is_safe_to_log;
+  /*
+   * Whether the database needs a function, a collation, or a module that this node cannot use yet. The statement can
+   * succeed under another leader, or after a REINDEX. Older nodes never set this field.
+   */
+  protobuf_c_boolean awaits_definition;
   Dqlite__FailureResponse__OptionalEndCase optional_end_case;
   union {
     Dqlite__StatementEnd *end;
@@ -909,7 +914,7 @@ struct  Dqlite__FailureResponse
 };
 #define DQLITE__FAILURE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__failure_response__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0, DQLITE__FAILURE_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, DQLITE__FAILURE_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
 
 
 /*
@@ -1344,7 +1349,7 @@ struct  Dqlite__NodeReport
 
 
 /*
- * A function, a collation, or a module for virtual tables that SQLite itself does not have.
+ * A function, a collation, or a module for virtual tables that comes from an application or an extension.
  */
 struct  Dqlite__DefinitionVersion
 {

@@ -2,7 +2,7 @@
 
 public import DqliteWire
 
-/// A function, a collation, or a module for virtual tables that SQLite itself does not have.
+/// A function, a collation, or a module for virtual tables that comes from an application or an extension.
 public struct DefinitionVersion: Hashable, Sendable {
     /// "function", "collation", or "module".
     public var kind: String

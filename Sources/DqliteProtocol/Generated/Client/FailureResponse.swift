@@ -26,6 +26,9 @@ public struct FailureResponse: Hashable, Sendable {
     public var isSafeToLog: Bool = false
     /// If the request has set `wants_end`, and has reached its session.
     public var end: StatementEnd? = nil
+    /// Whether the database needs a function, a collation, or a module that this node cannot use yet. The statement can
+    /// succeed under another leader, or after a REINDEX. Older nodes never set this field.
+    public var awaitsDefinition: Bool = false
 
     @inlinable
     public init(
@@ -77,6 +80,9 @@ extension FailureResponse: DqliteMessage {
         if self.end != nil {
             throw WireEncodingError(.protobufOnly, field: "FailureResponse.end")
         }
+        if self.awaitsDefinition {
+            throw WireEncodingError(.protobufOnly, field: "FailureResponse.awaitsDefinition")
+        }
         size &+= try dqliteTextSize(self.message, field: "FailureResponse.message")
         return size
     }
@@ -98,6 +104,7 @@ extension FailureResponse: DqliteMessage {
         self.failedStatement = 0
         self.isSafeToLog = false
         self.end = nil
+        self.awaitsDefinition = false
     }
 
     @inlinable
@@ -110,6 +117,7 @@ extension FailureResponse: DqliteMessage {
         message.failedStatement = 0
         message.isSafeToLog = false
         message.end = nil
+        message.awaitsDefinition = false
         return message
     }
 }
@@ -129,6 +137,7 @@ extension FailureResponse: ProtobufMessage {
         if self.failedStatement != 0 { size &+= 1 &+ varintSize(self.failedStatement) }
         if self.isSafeToLog { size &+= 2 }
         if let value = self.end { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
+        if self.awaitsDefinition { size &+= 2 }
         return size
     }
 
@@ -143,6 +152,7 @@ extension FailureResponse: ProtobufMessage {
         if self.failedStatement != 0 { writer.varint(self.failedStatement, key: ProtobufKey.failedStatement) }
         if self.isSafeToLog { writer.varint(1, key: ProtobufKey.isSafeToLog) }
         if let value = self.end { writer.message(value, key: ProtobufKey.end) }
+        if self.awaitsDefinition { writer.varint(1, key: ProtobufKey.awaitsDefinition) }
     }
 
     @inlinable
@@ -160,6 +170,7 @@ extension FailureResponse: ProtobufMessage {
             case ProtobufKey.failedStatement: self.failedStatement = try reader.varint()
             case ProtobufKey.isSafeToLog: self.isSafeToLog = try reader.varint() != 0
             case ProtobufKey.end: self.end = try reader.nestedMessage(after: self.end) as StatementEnd
+            case ProtobufKey.awaitsDefinition: self.awaitsDefinition = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -178,5 +189,6 @@ extension FailureResponse {
         @inlinable public static var failedStatement: UInt32 { 56 }
         @inlinable public static var isSafeToLog: UInt32 { 64 }
         @inlinable public static var end: UInt32 { 74 }
+        @inlinable public static var awaitsDefinition: UInt32 { 80 }
     }
 }
