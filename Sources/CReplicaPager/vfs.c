@@ -100,6 +100,24 @@ void rp_vfs_unregister(rp_vfs *vfs) {
 
 // MARK: Connections
 
+// Returns a URI that means nothing but a name, which SQLite could otherwise take for a URI. Free it with sqlite3_free.
+static char *uri_of(const char *name) {
+    sqlite3_str *uri = sqlite3_str_new(NULL);
+    sqlite3_str_appendall(uri, "file:");
+    for (; *name != 0; name++) sqlite3_str_appendf(uri, "%%%02x", (unsigned char)*name);
+    return sqlite3_str_finish(uri);
+}
+
+// Runs a PRAGMA that reads the schema. That can call functions which the caller has yet to replace, in a way that
+// SQLite's own do not allow.
+static int run_pragma(sqlite3 *connection, const char *sql) {
+    int rc = sqlite3_exec(connection, sql, NULL, NULL, NULL);
+    if (rc != SQLITE_CORRUPT) return rc;
+    sqlite3_db_config(connection, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1, NULL);
+    rc = sqlite3_exec(connection, sql, NULL, NULL, NULL);
+    return rc == SQLITE_OK ? sqlite3_exec(connection, "PRAGMA writable_schema=RESET", NULL, NULL, NULL) : rc;
+}
+
 int rp_connection_open(rp_database *database, rp_view_kind kind, sqlite3 **out) {
     *out = NULL;
     if (kind == RP_OVERLAY) {
@@ -108,9 +126,11 @@ int rp_connection_open(rp_database *database, rp_view_kind kind, sqlite3 **out) 
         pthread_mutex_unlock(&database->overlay_mutex);
         if (!exists) return RP_NOT_LEADER;
     }
-    const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE;
+    const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE | SQLITE_OPEN_URI;
     sqlite3 *connection = NULL;
-    int rc = sqlite3_open_v2(file_name(database), &connection, flags, database->vfs[kind].name);
+    char *uri = uri_of(file_name(database));
+    int rc = uri == NULL ? SQLITE_NOMEM : sqlite3_open_v2(uri, &connection, flags, database->vfs[kind].name);
+    sqlite3_free(uri);
     rp_main_file *file = rc == SQLITE_OK ? rp_main_file_of(connection) : NULL;
     if (rc == SQLITE_OK && file == NULL) rc = SQLITE_ERROR;
     if (rc == SQLITE_OK) rc = sqlite3_db_config(connection, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
@@ -118,7 +138,7 @@ int rp_connection_open(rp_database *database, rp_view_kind kind, sqlite3 **out) 
     // Clients that query this setting should see FULL, because their transactions are durable. With this setting,
     // SQLite syncs after each transaction, which does nothing here. SQLite does not pad the WAL (see
     // rp_any_device_characteristics).
-    if (rc == SQLITE_OK) rc = sqlite3_exec(connection, "PRAGMA synchronous=FULL", NULL, NULL, NULL);
+    if (rc == SQLITE_OK) rc = run_pragma(connection, "PRAGMA synchronous=FULL");
     if (rc == SQLITE_OK && kind == RP_COMMITTED) rc = sqlite3_exec(connection, "PRAGMA query_only=1", NULL, NULL, NULL);
     if (rc != SQLITE_OK) {
         sqlite3_close(connection);

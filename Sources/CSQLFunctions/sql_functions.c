@@ -237,22 +237,28 @@ static int register_patch(sqlite3 *connection, const char *name, const char *sql
     return sqlite3_create_function_v2(connection, name, 2, flags, data, patch, NULL, NULL, close_patch);
 }
 
-int sf_register(sqlite3 *connection, sf_is_stopped is_stopped, void *context) {
+int sf_register(sqlite3 *connection, sf_is_stopped is_stopped, sf_is_taken is_taken, void *context) {
     int flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS;
-    int result = sqlite3_create_function(connection, "instr", 2, flags, NULL, instr, NULL, NULL);
-    if (result == SQLITE_OK) {
+    int result = SQLITE_OK;
+    if (!is_taken(context, "instr")) {
+        result = sqlite3_create_function(connection, "instr", 2, flags, NULL, instr, NULL, NULL);
+    }
+    if (result == SQLITE_OK && !is_taken(context, "replace")) {
         result = sqlite3_create_function(connection, "replace", 3, flags, NULL, replace, NULL, NULL);
     }
     static const char *const names[] = {"ltrim", "rtrim", "trim"};
     for (int index = 0; index < 6 && result == SQLITE_OK; index++) {
+        if (is_taken(context, names[index / 2])) continue;
         struct trim *data = sqlite3_malloc(sizeof(struct trim));
         if (data == NULL) return SQLITE_NOMEM;
         *data = (struct trim){(enum side)(index / 2 + 1), is_stopped, context};
         result = sqlite3_create_function_v2(
             connection, names[index / 2], index % 2 + 1, flags, data, trim, NULL, NULL, sqlite3_free);
     }
-    if (result == SQLITE_OK) result = register_patch(connection, "json_patch", "SELECT json_patch(?1, ?2)");
-    if (result == SQLITE_OK && sqlite3_libversion_number() >= 3045000) {
+    if (result == SQLITE_OK && !is_taken(context, "json_patch")) {
+        result = register_patch(connection, "json_patch", "SELECT json_patch(?1, ?2)");
+    }
+    if (result == SQLITE_OK && sqlite3_libversion_number() >= 3045000 && !is_taken(context, "jsonb_patch")) {
         result = register_patch(connection, "jsonb_patch", "SELECT jsonb_patch(?1, ?2)");
     }
     return result;

@@ -66,7 +66,12 @@ struct BackupCommand: AsyncParsableCommand {
                 try await group.next()
             }
             line.work.report("Checking the copy")
-            try await file.finish(with: definitions)
+            let doubted = try await file.finish(with: definitions)
+            guard !doubted.isEmpty else { return }
+            line.end()
+            StandardStreams.report(
+                "warning: some indexes do not match \(doubted.joined(separator: " or ")) of this program, so they are "
+                    + "not checked. Unless the nodes define that themselves, run REINDEX.")
         }
     }
 }

@@ -69,7 +69,7 @@ struct ImportCommand: AsyncParsableCommand {
         let databases = try BackupFolder.databases(in: self.all ?? "")
         for (done, database) in databases.enumerated() {
             do {
-                try await self.add(database.name, from: database.path)
+                try await self.add(Self.reference(toFile: database.name), from: database.path)
             } catch {
                 StandardStreams.report(
                     "Imported \(done) of \(databases.count) databases, and stopped at \(Terminal.safe(database.name)). "
@@ -78,6 +78,12 @@ struct ImportCommand: AsyncParsableCommand {
             }
         }
         await self.warnAboutDefinitions(of: Set(databases.map { $0.name }))
+    }
+
+    /// Returns the name of a database's file in a form that is not taken for a URI.
+    private static func reference(toFile name: String) -> String {
+        guard name.utf8.starts(with: "file:".utf8) else { return name }
+        return "file:" + name.utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }.joined()
     }
 
     private func add(_ name: String, from file: String) async throws {

@@ -102,6 +102,8 @@ public final class Engine: Sendable {
         events: @escaping @Sendable (EngineEvent) -> Void = { _ in }
     ) throws(EngineError) {
         try SQLiteVersion.check()
+        // Later, SQLite may be short of memory.
+        _ = Definitions.ofSQLite
         self.directory = try Self.openDirectory(configuration.directory)
         self.foldsNames = configuration.foldsNames ?? Self.foldsNames(in: self.directory)
         if configuration.time == nil { try SelfTest.run(in: self.directory) }

@@ -129,8 +129,8 @@ public struct EngineConfiguration: Sendable {
 
     /// The functions, collations, and modules that every connection gets.
     package var definitions = Definitions.none
-    /// Returns whether the cluster accepts entries that record definitions. It must not block or call the engine.
-    package var recordsDefinitions: @Sendable () -> Bool = { false }
+    /// Returns the version of the cluster. It must not block or call the engine.
+    package var clusterVersion: @Sendable () -> ClusterVersion = { .oldest }
     /// The name of this node in messages for clients.
     package var nodeName = "this node"
 

@@ -43,6 +43,8 @@
         package static let reservesOnlyWhenApplied = EngineDefects(rawValue: 65536)
         /// Passes zeros to SQLite if a page cannot be read.
         package static let ignoresFailedRead = EngineDefects(rawValue: 131072)
+        /// Uses the node's version of a definition, whichever has built the indexes.
+        package static let usesAnyVersion = EngineDefects(rawValue: 262144)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

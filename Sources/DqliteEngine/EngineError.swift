@@ -16,6 +16,8 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     package var missingDatabase: String?
     /// Whether the message includes one of SQLite or of an application, which can quote values and SQL.
     package var mayQuote = false
+    /// Whether the database needs a definition that this node cannot use yet (rule 67).
+    package var awaitsDefinition = false
     /// The effects of the request, if it has asked for them.
     package var end: StatementEnd?
 

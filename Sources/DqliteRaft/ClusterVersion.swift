@@ -19,8 +19,10 @@ public struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable, 
     package static let databaseRepairs = ClusterVersion(rawValue: 4)
     /// The first version that records the functions, collations, and modules on which a schema depends.
     package static let definitions = ClusterVersion(rawValue: 4)
+    /// The first version in which all members keep to a record that gives one of SQLite's names another meaning.
+    package static let replacedDefinitions = ClusterVersion(rawValue: 5)
     /// The newest version that this program supports.
-    public static let newest = ClusterVersion(rawValue: 4)
+    public static let newest = ClusterVersion(rawValue: 5)
 
     public var description: String { "\(self.rawValue)" }
 

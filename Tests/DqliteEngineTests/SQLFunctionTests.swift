@@ -20,7 +20,7 @@ struct SQLFunctionTests {
                 sqlite3_limit(connection, SQLITE_LIMIT_LENGTH, maximumLength)
                 return connection!
             }
-            #expect(sf_register(self.connections[1], { _ in 0 }, nil) == SQLITE_OK)
+            #expect(sf_register(self.connections[1], { _ in 0 }, { _, _ in 0 }, nil) == SQLITE_OK)
         }
 
         deinit { for connection in self.connections { sqlite3_close(connection) } }

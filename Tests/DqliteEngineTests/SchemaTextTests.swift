@@ -16,6 +16,10 @@ import Testing
             "function as, function f, function k"
         ),
         ("CREATE TRIGGER r AFTER INSERT ON t BEGIN INSERT INTO g (a) SELECT Ä(1); END", "function Ä"),
+        (
+            "CREATE TABLE t (like, a DEFAULT CURRENT_DATE CHECK (a ->> 'b' NOT GLOB 'c'))",
+            "function ->>, function current_date, function glob"
+        ),
         ("CREATE VIRTUAL TABLE v USING Vec0 (a float(3))", "module vec0"),
         ("CREATE VIRTUAL TABLE v USING fts4 (a, Compress=f, uncompress='G')", "function f, function g, module fts4"),
     ])

@@ -151,6 +151,9 @@ extension Engine {
         name.utf8.starts(with: "file:".utf8) ? try? DatabaseName(name).file : name
     }
 
+    /// Does the same, but throws the reason why a name is invalid.
+    package static func checkedFileName(of name: String) throws(EngineError) -> String { try DatabaseName(name).file }
+
     /// Checks that `name` can be the name of a database file.
     ///
     /// - Throws: SQLITE_CANTOPEN (14) with the reason.

@@ -48,7 +48,13 @@ extension Database {
     static let maximumSpareWriters = 32
 
     /// Removes and returns the idle read connection that was used most recently, or returns `nil` if there is none.
-    func takeReader() -> Reader? { self.idleReaders.withLock { $0.take() } }
+    func takeReader() -> Reader? {
+        while let reader = self.idleReaders.withLock({ $0.take() }) {
+            guard reader.connection.definitions?.isSpent == true else { return reader }
+            self.closeLater([reader])
+        }
+        return nil
+    }
 
     /// Makes a read connection available to other sessions, or closes it if enough others are idle or it uses much
     /// memory. As a safeguard, the connection is also closed if a transaction is still open on it, because the next
@@ -67,7 +73,7 @@ extension Database {
     /// Removes and returns the spare write connection that was used most recently, or returns `nil` if there is none.
     func takeWriter() -> Writer? {
         let writer = self.spareWriters.withLock { $0.take() }
-        return writer?.generation == self.generation ? writer : nil
+        return writer?.generation == self.generation && writer?.connection.definitions?.isSpent != true ? writer : nil
     }
 
     /// Makes a clean write connection available to other sessions, unless there are enough of them.

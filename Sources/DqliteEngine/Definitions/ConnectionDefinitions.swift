@@ -1,8 +1,9 @@
 internal import CSQLite
 internal import DqliteProtocol
+internal import DqliteRaft
 
-/// Gives a connection only those definitions of its node with which the indexes of the database were built, and keeps
-/// the record of the database up to date (rule 67).
+/// Lets each name on a connection mean what the record of its database says, or nothing, and keeps that record up to
+/// date (rule 67).
 ///
 /// Only the thread that uses the connection may use this object.
 final class ConnectionDefinitions {
@@ -11,6 +12,18 @@ final class ConnectionDefinitions {
         var all: Set<DefinitionKey> = []
         /// Those of tables and indexes, whose content can depend on them.
         var stored: Set<DefinitionKey> = []
+        var virtualTables: [SchemaText] = []
+    }
+
+    /// The versions of this node that the open transaction has put into use.
+    private struct Adoption {
+        var keys: Set<DefinitionKey>
+        /// Whether the proof is still to come. Until then, the collations compare bytes.
+        var isDeferred: Bool
+        /// The indexes that are not UNIQUE until then.
+        var loosened: [String] = []
+        /// The version that the schema got. With a lower one, SQLite has rolled back the adoption.
+        var schemaVersion: Int32
     }
 
     /// The definitions of the node.
@@ -18,25 +31,37 @@ final class ConnectionDefinitions {
     private let ledger: DefinitionLedger
     /// The generation of the connection's overlay, or `nil` for the committed view.
     private let overlay: UInt64?
-    private let nodeName: String
-    private let recordsDefinitions: @Sendable () -> Bool
-    /// The definitions of the node that the connection lacks, or `nil` if it has not received any yet.
-    private var removed: Set<DefinitionKey>?
+    let nodeName: String
+    private let clusterVersion: @Sendable () -> ClusterVersion
+    /// The names that the connection lacks, or `nil` if it has not received any definitions yet.
+    private(set) var removed: Set<DefinitionKey>?
+    /// The names for which the connection has lost SQLite's own definitions.
+    private(set) var hidden: Set<DefinitionKey> = []
+    /// The names whose proof is deferred, or `nil` if the connection is not set up for that.
+    private var deferred: Set<DefinitionKey>?
+    /// The steps of the open transaction, of which the last one counts.
+    private var adoptions: [Adoption] = []
     /// The ledger's ``DefinitionLedger/changeCount`` before the last update.
     private var changeCount: UInt64?
     /// Whether the next commit may change the schema.
     private var changesSchema = false
     /// Whether the schema used none of the node's definitions at the last update.
     private var isUnused = false
+    #if PlantedDefects
+        private let defects: EngineDefects
+    #endif
 
     init(of database: Database, _ view: Connection.View) {
         let configuration = database.parts.configuration
         (self.own, self.ledger) = (configuration.definitions, database.definitions)
         self.overlay = view == .overlay ? database.generation : nil
-        (self.nodeName, self.recordsDefinitions) = (configuration.nodeName, configuration.recordsDefinitions)
+        (self.nodeName, self.clusterVersion) = (configuration.nodeName, configuration.clusterVersion)
+        #if PlantedDefects
+            self.defects = configuration.defects
+        #endif
     }
 
-    private var records: [DefinitionRecord] {
+    var records: [DefinitionRecord] {
         self.overlay.map { [self.ledger.record(ofOverlay: $0)] } ?? self.ledger.committed
     }
 
@@ -45,50 +70,92 @@ final class ConnectionDefinitions {
     }
 
     private func conflicts(with records: [DefinitionRecord]) -> Set<DefinitionKey> {
-        records.reduce([]) { $0.union($1.conflicts(with: self.own.record)) }
+        #if PlantedDefects
+            if self.defects.contains(.usesAnyVersion) { return [] }
+        #endif
+        return records.reduce([]) { $0.union(self.own.conflicts(with: $1)) }
     }
 
     // MARK: Updates
 
-    /// Whether the connection needs ``update(_:)``.
-    var isOutdated: Bool { !self.own.isEmpty && self.changeCount != self.ledger.changeCount }
+    /// Whether any name can mean something else than SQLite's own definition.
+    var isActive: Bool { !self.own.isEmpty || self.ledger.hasHadRecord }
+
+    /// Whether the connection needs ``update(_:beforeReindex:)``.
+    var isOutdated: Bool { self.isActive && self.changeCount != self.ledger.changeCount }
+
+    /// Whether the connection should be replaced, because the database means SQLite's own definitions again.
+    var isSpent: Bool { !self.hidden.isEmpty && !self.hidden.isSubset(of: self.conflicts(with: self.records)) }
 
     /// Whether a write cannot run the application's code, even if SQLite compiles it again for a new index.
-    var allowsBriefWrites: Bool { self.own.isEmpty || (self.isUnused && !self.changesSchema && !self.isOutdated) }
+    var allowsBriefWrites: Bool { !self.isActive || (self.isUnused && !self.changesSchema && !self.isOutdated) }
+
+    /// Whether SQLite may take the schema for malformed, until the connection has the right definitions.
+    var mayMisreadSchema: Bool {
+        !self.own.replacements.isEmpty
+            || self.records.contains { $0.versions.keys.contains { Definitions.ofSQLite[$0] != nil } }
+    }
 
     /// Adds and removes definitions. If a snapshot is open, it only removes some, because the snapshot could be older
     /// than the record, and the changes of its transaction could be rolled back.
-    func update(_ connection: Connection) throws(EngineError) {
-        let kept = connection.hasSnapshot ? self.removed ?? [] : []
+    ///
+    /// - Parameter beforeReindex: Whether to keep SQLite's own definitions that a REINDEX is about to need. The
+    ///   connection then stays outdated.
+    func update(_ connection: Connection, beforeReindex: Bool = false) throws(EngineError) {
+        let adopted = self.adoptions.last?.keys ?? []
+        let kept = connection.hasSnapshot ? (self.removed ?? []).subtracting(adopted) : []
         let changeCount = self.ledger.changeCount
         let records = self.records
-        var conflicts = self.conflicts(with: records)
+        var conflicts = self.conflicts(with: records).subtracting(adopted)
+        let hiding = conflicts.filter { Definitions.ofSQLite[$0] != nil && !(beforeReindex && self.canAdopt($0)) }
         // SQLite cannot read a schema that calls a function with another number of arguments.
-        if let removed = self.removed { try self.setRemoved(removed.union(conflicts), on: connection) }
-        let uses = try self.uses(on: connection)
+        if let removed = self.removed { try self.setRemoved(removed.union(conflicts), hiding: hiding, on: connection) }
+        let uses = try connection.readingSchema(leniently: self.mayMisreadSchema) { () throws(EngineError) in
+            try self.uses(on: connection)
+        }
         // The schema may be newer than the records that were read before it.
-        var known = self.overlay.map { self.ledger.introduced(onOverlay: $0) } ?? []
+        var known = adopted.union(self.overlay.map { self.ledger.introduced(onOverlay: $0) } ?? [])
         for record in records + self.records { known.formUnion(record.versions.keys) }
-        // The others came with a file from before the cluster kept records, so nothing is known about their indexes.
-        conflicts.formUnion(uses.stored.subtracting(known).intersection(self.own.record.versions.keys))
-        try self.setRemoved(conflicts.union(kept), on: connection)
+        // The other names mean SQLite's own definitions, or came with a file from before the cluster kept records.
+        let others = uses.stored.union(uses.all.intersection(self.own.replacements)).subtracting(known)
+        conflicts.formUnion(others.intersection(self.own.record.versions.keys))
+        for table in uses.virtualTables {
+            if let module = try self.own.marks.markedModule(of: table, in: self.own) { conflicts.insert(module) }
+        }
+        try self.setRemoved(conflicts.union(kept), hiding: hiding, on: connection)
         self.isUnused = !uses.all.contains { self.own.record.versions[$0] != nil }
-        if kept.isSubset(of: conflicts) { self.changeCount = changeCount }
+        self.changeCount = kept.isSubset(of: conflicts) && !beforeReindex ? changeCount : nil
     }
 
-    private func setRemoved(_ keys: Set<DefinitionKey>, on connection: Connection) throws(EngineError) {
-        guard keys != self.removed else { return }
+    private func setRemoved(
+        _ keys: Set<DefinitionKey>, hiding: Set<DefinitionKey>, on connection: Connection
+    ) throws(EngineError) {
+        let deferred = self.adoptions.last.flatMap { $0.isDeferred ? $0.keys : nil }
+        guard keys != self.removed || deferred != self.deferred || !hiding.isSubset(of: self.hidden) else { return }
         // If this fails, the next update begins again.
         let earlier = self.removed.take()
         self.changeCount = nil
-        connection.authorizer.isOff = true
-        defer { connection.authorizer.isOff = false }
+        self.hidden.formUnion(hiding)
+        defer { connection.installHandlers() }
         try connection.charged { () throws(EngineError) in
-            if earlier?.isSubset(of: keys) != true {
+            if earlier?.isSubset(of: keys) != true || deferred != self.deferred {
                 try self.own.register(on: connection.handle, progress: connection.progress)
             }
+            if deferred != nil || self.deferred != nil {
+                self.deferred = deferred ?? []
+                try BorrowedCollation.offer(deferred != nil, from: self.own, on: connection.handle)
+                self.deferred = deferred
+            }
+            for key in deferred ?? [] where key.kind == .collation {
+                try Definitions.check(Definition.bytewise(key.name).register(on: connection.handle), "register", key)
+            }
             try self.own.remove(keys, from: connection.handle)
+            try Definitions.hide(hiding, on: connection.handle)
         }
+        let missing = keys.union(self.hidden.filter { self.own.record.versions[$0] == nil })
+        connection.authorizer.missingFunctions = missing.filter {
+            $0.kind == .function && Definitions.ofSQLite[$0] != nil
+        }.map(\.name)
         // SQLite keeps virtual tables connected, and remembers the indexes that it could not use.
         if earlier != nil || self.own.hasModules { try connection.execute("PRAGMA writable_schema = RESET") }
         self.removed = keys
@@ -96,15 +163,13 @@ final class ConnectionDefinitions {
 
     private func uses(on connection: Connection) throws(EngineError) -> Uses {
         var uses = Uses()
-        do throws(ResultCode) {
-            try connection.forEachRow(of: "SELECT sql, type IN ('table', 'index') FROM main.sqlite_schema") { row in
-                guard let sql = sqlite3_column_text(row, 0) else { return }
-                let keys = SchemaText(String(cString: sql)).definitions
-                uses.all.formUnion(keys)
-                if sqlite3_column_int(row, 1) != 0 { uses.stored.formUnion(keys) }
-            }
-        } catch {
-            throw EngineError(code: UInt64(error.value), quoting: "cannot read the schema: \(connection.message)")
+        let objects = "SELECT sql, type IN ('table', 'index') FROM main.sqlite_schema WHERE sql NOT NULL"
+        for row in try connection.texts(of: objects) {
+            let text = SchemaText(row[0])
+            let keys = text.definitions
+            uses.all.formUnion(keys)
+            if row[1] == "1" { uses.stored.formUnion(keys) }
+            if text.virtualTable != nil { uses.virtualTables.append(text) }
         }
         return uses
     }
@@ -121,31 +186,58 @@ final class ConnectionDefinitions {
 
     // MARK: Changes of the schema
 
-    /// Call this before a statement that changes the schema.
+    /// Returns `true` if all members would keep to a record with this name. Older ones cannot hide SQLite's own.
+    func canRecord(_ key: DefinitionKey) -> Bool {
+        let isNew = Definitions.ofSQLite[key] != nil && self.record.versions[key] == nil
+        return self.clusterVersion() >= (isNew ? .replacedDefinitions : .definitions)
+    }
+
+    /// Throws an error unless ``canRecord(_:)`` accepts all these names.
+    func checkCanRecord(_ keys: some Sequence<DefinitionKey>) throws(EngineError) {
+        guard let key = keys.filter({ !self.canRecord($0) }).min() else { return }
+        var error = EngineError(
+            code: FailureCode.error,
+            message: "the schema cannot use \(key) yet; raise the version of the cluster first (docs/upgrading.md)")
+        error.awaitsDefinition = true
+        throw error
+    }
+
+    /// Call this before a statement that changes the schema of the database.
     func willChangeSchema(with sql: String) throws(EngineError) {
         self.changesSchema = true
         guard !self.own.isEmpty, let overlay = self.overlay else { return }
         let keys = SchemaText(sql).definitions.intersection(self.own.record.versions.keys)
-        guard let key = keys.min(), !self.recordsDefinitions() else {
-            return self.ledger.introduce(keys.subtracting(self.removed ?? keys), onOverlay: overlay)
-        }
-        throw EngineError(
-            code: FailureCode.error,
-            message: "the schema cannot use \(key) yet; raise the version of the cluster first (docs/upgrading.md)")
+        try self.checkCanRecord(keys)
+        self.ledger.introduce(keys.subtracting(self.removed ?? keys), onOverlay: overlay)
+    }
+
+    /// Throws an error if a statement creates a virtual table that clients may not use.
+    func checkModule(in sql: String) throws(EngineError) {
+        guard self.own.hasModules, let module = try self.own.marks.markedModule(of: SchemaText(sql), in: self.own)
+        else { return }
+        throw EngineError(code: FailureCode.error, message: "cannot use \(module); \(ModuleMarks.reason)")
     }
 
     /// Updates the record if the transaction that was just committed has changed the schema.
     func committed(on connection: Connection) {
-        guard exchange(&self.changesSchema, with: false) else { return }
-        let earlier = self.record
+        let adoption = exchange(&self.adoptions, with: []).last
+        // The SQL that the functions of an extension run is seen only by the authorizer.
+        let hasChanged = exchange(&connection.authorizer.hasSeenDefinition, with: false) && !self.own.isEmpty
+        guard exchange(&self.changesSchema, with: false) || hasChanged, let overlay = self.overlay else { return }
+        let (earlier, own) = (self.record, self.own.record.versions)
         guard !self.own.isEmpty || !earlier.versions.isEmpty else { return }
-        var record = DefinitionRecord()
         // If the request was interrupted, record too much. The next change of the schema corrects that.
         let keys =
-            (try? self.uses(on: connection).all) ?? Set(earlier.versions.keys).union(self.own.record.versions.keys)
+            (try? self.uses(on: connection).all)
+            ?? Set(own.keys).subtracting(self.own.replacements).union(earlier.versions.keys)
+            .union(self.ledger.introduced(onOverlay: overlay)).union(adoption?.keys ?? [])
+        var record = DefinitionRecord()
         for key in keys {
-            let isInUse = self.removed?.contains(key) == false
-            record.versions[key] = earlier.versions[key] ?? (isInUse ? self.own.record.versions[key] : nil)
+            if let adoption, adoption.keys.contains(key) {
+                record.versions[key] = adoption.isDeferred ? DefinitionRecord.unknown : own[key]
+            } else {
+                record.versions[key] = earlier.versions[key] ?? (self.removed?.contains(key) == false ? own[key] : nil)
+            }
         }
         self.replaceRecord(with: record)
     }
@@ -154,85 +246,76 @@ final class ConnectionDefinitions {
     func replaceRecord(with record: DefinitionRecord) {
         self.changesSchema = false
         guard let overlay = self.overlay else { return }
-        self.ledger.commit(self.recordsDefinitions() ? record : self.record, onOverlay: overlay)
+        self.ledger.commit(self.clusterVersion() >= .definitions ? record : self.record, onOverlay: overlay)
     }
 
-    /// Runs REINDEX. Outside of a transaction, it uses the versions of this node, and records them.
-    func rebuildIndexes(on connection: Connection) throws(EngineError) {
-        var record = self.record
-        let removed = self.removed ?? []
+    // MARK: Other versions
+
+    /// Returns `true` if a REINDEX can give a name the meaning that it has on this node.
+    func canAdopt(_ key: DefinitionKey) -> Bool {
+        let recorded = self.record.versions[key]
+        guard self.own.record.versions[key] != nil else {
+            return recorded == DefinitionRecord.unknown && Definitions.ofSQLite[key] != nil
+                && !self.hidden.contains(key) && !self.own.withheld.contains(key)
+        }
         // REINDEX does not rebuild virtual tables.
-        let adopted = removed.filter {
-            $0.kind != .module || record.versions[$0] ?? DefinitionRecord.unknown == DefinitionRecord.unknown
-        }
-        guard !adopted.isEmpty, connection.isInAutocommit, self.recordsDefinitions() else {
-            return try connection.execute("REINDEX")
-        }
-        var userVersion: Int32 = 0
-        do throws(ResultCode) {
-            try connection.forEachRow(of: "PRAGMA main.user_version") { userVersion = sqlite3_column_int($0, 0) }
-        } catch {
-            throw EngineError(code: UInt64(error.value), quoting: connection.message)
-        }
-        // The connection is outdated from here on, so the next statement removes the definitions again after a failure.
-        try self.setRemoved(removed.subtracting(adopted), on: connection)
-        try self.checkStoredColumns(using: adopted, on: connection)
-        try connection.execute("REINDEX")
-        for key in adopted { record.versions[key] = self.own.record.versions[key] }
-        self.replaceRecord(with: record)
-        // The record needs a batch, even if there is no index.
-        try connection.execute("PRAGMA main.user_version = \(userVersion)")
+        let isStored = key.kind == .module && recorded ?? DefinitionRecord.unknown != DefinitionRecord.unknown
+        return !isStored && self.own.marks[key] != true && self.canRecord(key)
     }
 
-    private func checkStoredColumns(using keys: Set<DefinitionKey>, on connection: Connection) throws(EngineError) {
-        var checks: [StoredColumnCheck] = []
-        var problem: String?
-        do throws(ResultCode) {
-            try connection.forEachRow(of: StoredColumnCheck.tables) { row in
-                guard let name = sqlite3_column_text(row, 0), let sql = sqlite3_column_text(row, 1) else { return }
-                checks += StoredColumnCheck.all(ofTable: String(cString: name), sql: String(cString: sql), using: keys)
+    /// Runs REINDEX, or `PRAGMA defer_reindex`. Both put the versions of this node into use.
+    func reindex(on connection: Connection, isDeferred: Bool) throws(EngineError) {
+        let (wasInAutocommit, earlier) = (connection.isInAutocommit, self.adoptions.last)
+        guard !isDeferred || !wasInAutocommit else {
+            throw EngineError(code: FailureCode.error, message: "PRAGMA defer_reindex needs a transaction")
+        }
+        let new = (self.removed ?? []).filter(self.canAdopt)
+        // A migration with the PRAGMA also runs in new databases, whose versions do not change.
+        guard !new.isEmpty || earlier?.isDeferred == true || isDeferred && self.isActive else {
+            return isDeferred ? () : try connection.execute("REINDEX")
+        }
+        let savepoint = "\"dqlite reindex\""
+        try connection.execute("SAVEPOINT \(savepoint)")
+        do throws(EngineError) {
+            let keys = new.union(earlier?.keys ?? [])
+            // This also gives the record a batch, even if there is no index.
+            try connection.raiseSchemaVersion()
+            self.adoptions.append(
+                Adoption(keys: keys, isDeferred: isDeferred, schemaVersion: try connection.schemaVersion()))
+            self.changesSchema = true
+            try self.update(connection)
+            let reindex = try Reindex(on: connection, for: keys, of: self.own.record)
+            if isDeferred {
+                let loosened = keys.isEmpty ? [] : try reindex.rebuildLoosely()
+                self.adoptions[self.adoptions.count - 1].loosened = loosened + (earlier?.loosened ?? [])
+            } else {
+                try reindex.rebuildAndProve(tightening: earlier?.loosened ?? [])
             }
-            for check in checks where problem == nil {
-                try connection.forEachRow(of: check.query) { _ in problem = check.problem }
-            }
+            try connection.execute("RELEASE \(savepoint)")
         } catch {
-            throw EngineError(code: UInt64(error.value), quoting: connection.message)
+            let undo = "ROLLBACK TO \(savepoint); RELEASE \(savepoint)"
+            if wasInAutocommit || connection.isInAutocommit || (try? connection.execute(undo)) == nil {
+                connection.rollBack()
+            }
+            throw error
         }
-        guard let problem else { return }
-        throw EngineError(
-            code: FailureCode.error,
-            message: "\(problem), which REINDEX does not change; drop the column first, or deploy that version")
+        if wasInAutocommit { self.committed(on: connection) }
     }
 
-    // MARK: Messages
+    var isAdopting: Bool { !self.adoptions.isEmpty }
 
-    /// Returns why a definition is missing that one of SQLite's messages names, or `nil` if there is nothing to add.
-    func explanation(of message: String) -> String? {
-        if let key = DefinitionKey(missingIn: message) { return self.explanation(for: key) }
-        // SQLite says only this if the primary key of a table without rowids lacks its collation.
-        guard message == "no query solution" else { return nil }
-        let keys = Set(self.record.keys(missingIn: self.own.record)).union(self.removed ?? [])
-        return keys.filter { $0.kind == .collation }.min().flatMap { self.explanation(for: $0) }
+    /// Gives up the versions whose indexes SQLite has rolled back. Call this before each statement.
+    func followRollback(on connection: Connection) throws(EngineError) {
+        let version = connection.isInAutocommit ? nil : try connection.schemaVersion()
+        let remaining = self.adoptions.filter { adoption in version.map { $0 &- adoption.schemaVersion >= 0 } ?? false }
+        guard remaining.count < self.adoptions.count else { return }
+        (self.adoptions, self.changeCount) = (remaining, nil)
+        try self.update(connection)
     }
 
-    private func explanation(for key: DefinitionKey) -> String? {
-        let recorded = self.records.last?.versions[key]
-        let needed = recorded.flatMap { $0 == DefinitionRecord.unknown ? nil : $0 }
-        if self.own.withheld.contains(key) { return "its extension marks it as unsafe for the SQL of clients" }
-        guard let version = self.own.record.versions[key] else {
-            guard recorded != nil else { return self.own.isEmpty ? nil : "\(self.nodeName) does not define it" }
-            let version = needed.map { "version \($0) of " } ?? ""
-            return "the database depends on \(version)\(key), which \(self.nodeName) lacks"
-        }
-        guard self.removed?.contains(key) == true else { return nil }
-        let rebuild = "run REINDEX outside of a transaction"
-        guard let needed else {
-            let upgrade = self.recordsDefinitions() ? "" : "raise the version of the cluster, and "
-            return "the database was not checked with version \(version) of \(key), which \(self.nodeName) has; "
-                + "\(upgrade)\(rebuild) to use that version"
-        }
-        guard needed != version else { return "the database has changed its version of \(key); try again" }
-        return "the database depends on version \(needed) of \(key), but \(self.nodeName) has version \(version); "
-            + "deploy version \(needed)" + (key.kind == .module ? "" : ", or \(rebuild) to use version \(version)")
+    /// Throws an error if the transaction uses versions for which it has no proof yet.
+    func checkCommit() throws(EngineError) {
+        guard self.adoptions.last?.isDeferred == true else { return }
+        throw EngineError(code: FailureCode.error, message: "after PRAGMA defer_reindex, run REINDEX before you commit")
     }
 }

@@ -41,6 +41,9 @@ package struct Definition: Sendable {
             return view
         }
 
+        /// Lets the statement fail.
+        func fail(_ message: String) { sqlite3_result_error(self.context, message, -1) }
+
         /// Sets the result, which is NULL otherwise.
         package func finish(_ value: ValueView) {
             // SQLite defines SQLITE_TRANSIENT, which makes it copy the value, as a cast of this number.
@@ -59,9 +62,9 @@ package struct Definition: Sendable {
         }
     }
 
-    let key: DefinitionKey
+    package let key: DefinitionKey
     let version: Int
-    let body: Body
+    package let body: Body
     /// The number of arguments, or zero for a collation.
     let argumentCount: Int
 
@@ -74,21 +77,29 @@ package struct Definition: Sendable {
         }
     }
 
+    /// Returns a collation with the order of BINARY.
+    static func bytewise(_ name: String) -> Definition {
+        Definition(
+            name, version: 1, .collation { $0.elementsEqual($1) ? 0 : $0.lexicographicallyPrecedes($1) ? -1 : 1 })
+    }
+
     /// Adds the definition to a connection, and returns SQLite's result code.
-    func register(on handle: OpaquePointer?, progress: Progress?) -> Int32 {
+    func register(on handle: OpaquePointer?, progress: Progress? = nil) -> Int32 {
         let registration = Unmanaged.passRetained(Registration(self, progress))
         let (name, count, data) = (self.key.name, Int32(self.argumentCount), registration.toOpaque())
         let release: @convention(c) (UnsafeMutableRawPointer?) -> Void = {
             Unmanaged<Registration>.fromOpaque($0!).release()
         }
+        // A closure may have no side effects, so a schema that is not trusted may call it too.
+        let flags = SQLITE_UTF8 | SQLITE_INNOCUOUS
         switch self.body {
         case .scalar(_, let isDeterministic, _):
             return sqlite3_create_function_v2(
-                handle, name, count, SQLITE_UTF8 | (isDeterministic ? SQLITE_DETERMINISTIC : 0), data,
+                handle, name, count, flags | (isDeterministic ? SQLITE_DETERMINISTIC : 0), data,
                 { Registration.of(sqlite3_user_data($0)).run(Call(context: $0, arguments: $2)) }, nil, nil, release)
         case .aggregate:
             return sqlite3_create_function_v2(
-                handle, name, count, SQLITE_UTF8, data, nil,
+                handle, name, count, flags, data, nil,
                 { Registration.of(sqlite3_user_data($0)).run(Call(context: $0, arguments: $2)) },
                 { Registration.of(sqlite3_user_data($0)).finish(Call(context: $0)) }, release)
         case .collation:
@@ -173,7 +184,7 @@ private final class Registration {
         } catch {
             let message = "\(self.definition.key.name): \(error)"
             if error is Definition.Mistake { self.progress?.mistake = message }
-            sqlite3_result_error(call.context, message, -1)
+            call.fail(message)
         }
         self.progress?.stopFlag.takeTurns()
     }

@@ -25,10 +25,19 @@ final class DefinitionLedger: Sendable {
 
     private let state: Mutex<State>
     private let changes = Atomic<UInt64>(0)
+    private let isInUse: Atomic<Bool>
 
     /// - Parameter index: The entry after which the database has this record.
     init(_ record: DefinitionRecord, at index: LogIndex) {
         self.state = Mutex(State(history: [(index, record)], applied: record))
+        self.isInUse = Atomic(!record.versions.isEmpty)
+    }
+
+    /// Whether any record has named a definition since the database was opened.
+    var hasHadRecord: Bool { self.isInUse.load(ordering: .acquiring) }
+
+    private func note(_ record: DefinitionRecord) {
+        if !record.versions.isEmpty { self.isInUse.store(true, ordering: .releasing) }
     }
 
     /// A number that increases after each change of the record or the schema. Read it before them.
@@ -48,6 +57,7 @@ final class DefinitionLedger: Sendable {
 
     /// Announces the record of a committed entry. Call this before a reader or a checkpoint can see its pages.
     func willApply(_ record: DefinitionRecord, at index: LogIndex) {
+        self.note(record)
         self.change { state in
             // Redo passes entries up to the intent again.
             guard index > state.history[state.history.count - 1].index, record != state.newest else { return }
@@ -95,6 +105,7 @@ final class DefinitionLedger: Sendable {
 
     /// Records that a transaction has changed the schema. Call this in the lane, before its pages can be cut.
     func commit(_ record: DefinitionRecord, onOverlay generation: UInt64) {
+        self.note(record)
         self.change { state in
             let earlier = state.overlay?.generation == generation ? state.overlay : nil
             let isNew = record != earlier?.record ?? state.newest

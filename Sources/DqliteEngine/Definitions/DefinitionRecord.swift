@@ -15,7 +15,7 @@ package struct DefinitionKey: Hashable, Comparable, Sendable, CustomStringConver
     }
 
     /// Creates the key of the missing definition that one of SQLite's messages names, if it is such a message.
-    init?(missingIn message: String) {
+    package init?(missingIn message: String) {
         let errors: [(prefix: String, kind: Kind)] = [
             ("no such function: ", .function), ("unknown function: ", .function),
             ("no such collation sequence: ", .collation), ("no such module: ", .module),
@@ -69,10 +69,5 @@ package struct DefinitionRecord: Hashable, Sendable {
     /// Returns the definitions that the other record has in no version, in order.
     package func keys(missingIn other: DefinitionRecord) -> [DefinitionKey] {
         self.versions.keys.filter { other.versions[$0] == nil }.sorted()
-    }
-
-    /// Returns the definitions that both records have, but in different versions.
-    package func conflicts(with other: DefinitionRecord) -> Set<DefinitionKey> {
-        Set(self.versions.filter { other.versions[$0.key] ?? $0.value != $0.value }.keys)
     }
 }

@@ -35,7 +35,9 @@ extension PlainDatabase {
     /// Throws an error if a stored column does not match this connection's definitions. Call this after ``check()``.
     func checkStoredColumns() throws(EngineError) {
         var tables: [(name: String, sql: String)] = []
-        try self.forEachStep(of: StoredColumnCheck.tables) { tables.append(($0.text(0), $0.text(1))) }
+        try self.forEachStep(of: "SELECT name, sql FROM sqlite_schema WHERE type = 'table'") {
+            tables.append(($0.text(0), $0.text(1)))
+        }
         let keys = Set(self.definitions.record.versions.keys)
         for (name, sql) in tables where !self.uncheckedTables.contains(name.quoted(with: "'")) {
             for check in StoredColumnCheck.all(ofTable: name, sql: sql, using: keys) {
@@ -53,6 +55,21 @@ extension PlainDatabase {
         }
     }
 
+    /// Hides the functions with SQLite's names that tables and indexes call. Returns `false` if there are none.
+    func hideCalledFunctionsOfSQLite() throws(EngineError) -> Bool {
+        var keys: Set<DefinitionKey> = []
+        _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
+        defer { _ = try? self.run("PRAGMA writable_schema = RESET") }
+        try self.forEachRow(of: "SELECT sql FROM sqlite_schema WHERE type IN ('table', 'index')") { sql in
+            keys.formUnion(
+                SchemaText(sql).definitions.filter { $0.kind == .function && Definitions.ofSQLite[$0] != nil })
+        }
+        (self.definitions, self.doubtedFunctions) = (self.definitions.without(keys), keys)
+        try self.definitions.remove(keys, from: self.handle)
+        try Definitions.hide(keys, on: self.handle)
+        return !keys.isEmpty
+    }
+
     /// Defines a function or a collation that does nothing, so that SQLite accepts a schema which names it. Afterwards,
     /// the connection must not build indexes.
     func addPlaceholder(for key: DefinitionKey) {
@@ -68,15 +85,18 @@ extension PlainDatabase {
     /// Returns the definitions on which the schema depends. Call this after ``checkStoredColumns()``, when the indexes
     /// and the columns are known to match this connection's versions. The version of all others is not known.
     func definitionRecord() throws(EngineError) -> DefinitionRecord {
-        let (own, builtIn) = (self.definitions.record.versions, Set(try Self.inMemory().definedItems().map(\.key)))
+        let (own, builtIn) = (self.definitions.record.versions, Set(Definitions.ofSQLite.keys))
         var record = DefinitionRecord()
-        var missing: Set<DefinitionKey> = []
-        let objects = "SELECT sql, type IN ('table', 'index'), quote(tbl_name) FROM sqlite_schema WHERE sql NOT NULL"
+        var missing = self.doubtedFunctions
+        var virtualTables: [SchemaText] = []
+        let objects = "SELECT sql, type IN ('table', 'index'), tbl_name FROM sqlite_schema WHERE sql NOT NULL"
         // An index can spell the name of its table in another case.
         let unchecked = Set(self.uncheckedTables.map { $0.lowercased() })
         try self.forEachStep(of: objects) { row in
-            let isUnchecked = row.text(1) == "1" && unchecked.contains(row.text(2).lowercased())
-            for key in SchemaText(row.text(0)).definitions {
+            let isUnchecked = row.text(1) == "1" && unchecked.contains(row.text(2).quoted(with: "'").lowercased())
+            let text = SchemaText(row.text(0))
+            if text.virtualTable != nil { virtualTables.append(text) }
+            for key in text.definitions {
                 if let version = own[key] {
                     record.versions[key] = isUnchecked ? DefinitionRecord.unknown : record.versions[key] ?? version
                     continue
@@ -90,6 +110,13 @@ extension PlainDatabase {
                     missing.insert(key)
                 }
             }
+        }
+        // With this version, no node connects such a table, not even before it has examined the module itself.
+        for table in virtualTables {
+            guard let module = try self.definitions.marks.markedModule(of: table, in: self.definitions) else {
+                continue
+            }
+            record.versions[module] = DefinitionRecord.unknown
         }
         for key in missing.sorted().prefix(Self.maximumUnknownCount) { record.versions[key] = DefinitionRecord.unknown }
         return record

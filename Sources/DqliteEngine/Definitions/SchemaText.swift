@@ -25,6 +25,10 @@ struct SchemaText {
         [.symbol(".")]
         + ["as", "exists", "into", "join", "recursive", "references", "table", "view", "with"].map { .word($0) }
 
+    /// These call the function with their name, without a parenthesis.
+    private static let operators: [Token] = ["regexp", "like", "glob", "match", "->", "->>"].map { .word($0) }
+    private static let times: [Token] = ["current_date", "current_time", "current_timestamp"].map { .word($0) }
+
     private let bytes: [UInt8]
     private let tokens: [Token]
     /// The offset of each token in ``bytes``.
@@ -37,10 +41,17 @@ struct SchemaText {
 
     private subscript(index: Int) -> Token { self.tokens.indices.contains(index) ? self.tokens[index] : .symbol(";") }
 
+    /// The module of a virtual table, and the SQL from USING on.
+    var virtualTable: (module: DefinitionKey, clause: String)? {
+        guard self[1] == .word("virtual"), let using = self.tokens.firstIndex(of: .word("using")),
+            let module = self[using + 1].name
+        else { return nil }
+        return (DefinitionKey(.module, module), self.text(from: using))
+    }
+
     var definitions: Set<DefinitionKey> {
-        if self[1] == .word("virtual") {
-            let module = self.tokens.firstIndex(of: .word("using")).flatMap { self[$0 + 1].name }
-            var keys: Set<DefinitionKey> = module.map { [DefinitionKey(.module, $0)] } ?? []
+        if let (module, _) = self.virtualTable {
+            var keys: Set = [module]
             // FTS4 passes its content through the functions of these options.
             for (index, token) in self.tokens.enumerated() where self[index + 1] == .symbol("=") {
                 guard token == .word("compress") || token == .word("uncompress"), let name = self[index + 2].name else {
@@ -63,9 +74,11 @@ struct SchemaText {
             let previous = self[index - 1]
             if previous == .word("collate") {
                 keys.insert(DefinitionKey(.collation, name))
+            } else if Self.times.contains(token) {
+                keys.insert(DefinitionKey(.function, name))
             } else if depth < leastDepth || index == indexedTable {
                 continue
-            } else if token == .word("regexp") {
+            } else if Self.operators.contains(token) {
                 let isColumn = [.symbol("("), .symbol(","), .symbol(".")].contains(previous)
                 if !isColumn || closings[index + 1] != nil { keys.insert(DefinitionKey(.function, name)) }
             } else if let end = closings[index + 1], !Self.beforeOtherNames.contains(previous),
@@ -88,12 +101,40 @@ struct SchemaText {
         while index < end {
             if self[index] == .symbol(",") { name = self[index + 1].name }
             if let closing = closings[index], self[index - 1] == .word("as"), let name {
-                let expression = String(decoding: self.bytes[self.starts[index]...self.starts[closing]], as: UTF8.self)
-                columns.append((name, expression, self[closing + 1] == .word("stored")))
+                columns.append((name, self.text(from: index, to: closing) + ")", self[closing + 1] == .word("stored")))
             }
             index = (closings[index] ?? index) + 1
         }
         return columns
+    }
+
+    /// The conditions of a table's CHECK constraints, each in parentheses.
+    var checks: [String] {
+        self.closings.sorted { $0.key < $1.key }.filter { self[$0.key - 1] == .word("check") }.map { start, end in
+            self.text(from: start, to: end) + ")"
+        }
+    }
+
+    /// The columns and expressions of an index, without their directions, and the condition of a partial one.
+    var index: (terms: [String], condition: String?)? {
+        let closings = self.closings
+        guard let first = self.tokens.firstIndex(of: .symbol("(")), let end = closings[first] else { return nil }
+        var (terms, start, index) = ([String](), first + 1, first + 1)
+        while index <= end {
+            if self[index] == .symbol(",") || index == end {
+                let hasDirection = index - 1 > start && [.word("asc"), .word("desc")].contains(self[index - 1])
+                terms.append(self.text(from: start, to: hasDirection ? index - 1 : index))
+                start = index + 1
+            }
+            index = (closings[index] ?? index) + 1
+        }
+        return (terms, self[end + 1] == .word("where") && end + 2 < self.tokens.count ? self.text(from: end + 2) : nil)
+    }
+
+    /// Returns the SQL from one token up to another, or to the end.
+    private func text(from first: Int, to end: Int? = nil) -> String {
+        String(
+            decoding: self.bytes[self.starts[first]..<(end.map { self.starts[$0] } ?? self.bytes.count)], as: UTF8.self)
     }
 
     /// The position of the closing parenthesis for that of each opening one.
@@ -112,7 +153,8 @@ struct SchemaText {
             switch token.kind {
             case .string, .quotedName: .quoted(String(decoding: token.unquoted(in: sql), as: UTF8.self))
             case .word: .word(DefinitionKey(.function, token.text(in: sql)).name)
-            default: .symbol(token.range.count == 1 ? Unicode.Scalar(sql[token.range.lowerBound]) : " ")
+            case _ where token.range.count == 1: .symbol(Unicode.Scalar(sql[token.range.lowerBound]))
+            default: token.text(in: sql).hasPrefix("->") ? .word(token.text(in: sql)) : .symbol(" ")
             }
         }
         return (tokens, found.map(\.range.lowerBound))

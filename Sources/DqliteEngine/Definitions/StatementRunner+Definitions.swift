@@ -1,37 +1,68 @@
+internal import DqliteSQL
+
 /// Keeps the definitions of a session's connections in line with the record of the database (rule 67).
 extension StatementRunner {
     /// Updates the definitions of a connection before it compiles a statement, unless a transaction has begun.
-    func updateDefinitions(of connection: Connection) throws(EngineError) {
-        guard let definitions = connection.definitions, definitions.isOutdated, !connection.hasSnapshot,
+    ///
+    /// - Parameter isReindex: Returns whether that statement is a REINDEX of everything.
+    func updateDefinitions(of connection: Connection, isReindex: () -> Bool) throws(EngineError) {
+        guard let definitions = connection.definitions else { return }
+        if definitions.isAdopting {
+            try self.perform(on: connection) { () throws(EngineError) in try definitions.followRollback(on: connection)
+            }
+        }
+        guard definitions.isOutdated, !connection.hasSnapshot,
             connection.isInAutocommit || connection.view == .committed
         else { return }
-        try self.perform(on: connection) { () throws(EngineError) in try definitions.update(connection) }
+        try self.update(definitions, on: connection, beforeReindex: isReindex())
+    }
+
+    private func update(
+        _ definitions: ConnectionDefinitions, on connection: Connection, beforeReindex: Bool
+    ) throws(EngineError) {
+        try self.perform(on: connection) { () throws(EngineError) in
+            try definitions.update(connection, beforeReindex: beforeReindex)
+        }
+    }
+
+    /// Gives up the session's connection if a request needs definitions of SQLite that it has lost. Call this before
+    /// the first statement is compiled.
+    func replaceConnection(before sql: UnsafeRawBufferPointer) {
+        guard self.database.definitions.hasHadRecord, !self.isPinned, !self.holdsWriteLock else { return }
+        let isReindex = SQLText.end(ofOnly: "REINDEX", in: sql, from: 0) != nil
+        guard let definitions = (isReindex ? self.findWriter() : self.overlay)?.connection.definitions,
+            isReindex ? !definitions.hidden.isEmpty : definitions.isSpent
+        else { return }
+        self.dropOverlay()
+        if isReindex { self.database.closeSpareWriters() }
     }
 
     /// Call this just before a statement runs. A writer may have waited for the write lock while the record changed.
     func prepareDefinitions(for statement: Statement, on connection: Connection) throws(EngineError) {
-        if let definitions = connection.definitions, definitions.isOutdated {
-            if self.holdsWriteLock, statement.traits.contains(.writes) {
-                try self.perform(on: connection) { () throws(EngineError) in try definitions.update(connection) }
-            } else {
-                try self.updateDefinitions(of: connection)
-            }
+        guard let definitions = connection.definitions else { return }
+        let traits = statement.traits
+        try self.updateDefinitions(of: connection) { traits.contains(.rebuildsIndexes) }
+        if definitions.isOutdated, self.holdsWriteLock, traits.contains(.writes) {
+            try self.update(definitions, on: connection, beforeReindex: traits.contains(.rebuildsIndexes))
         }
-        let isDefinition = statement.traits.isSuperset(of: [.isDefinition, .writes])
-        guard isDefinition && !statement.traits.contains(.isTemporary) || self.running.replacement != nil else {
-            return
-        }
-        try connection.definitions?.willChangeSchema(with: statement.dumpedTable?.definition ?? statement.sql)
+        if traits.contains(.mayCommit) { try definitions.checkCommit() }
+        guard traits.isSuperset(of: [.isDefinition, .writes]) || self.running.replacement != nil else { return }
+        let sql = statement.dumpedTable?.definition ?? statement.sql
+        try definitions.checkModule(in: sql)
+        if !traits.contains(.isTemporary) { try definitions.willChangeSchema(with: sql) }
     }
 
     /// Does the work for which a statement only stands, if it is such a statement.
     func work(for statement: Statement, on connection: Connection) throws(EngineError) {
-        guard statement.traits.contains(.rebuildsIndexes) || statement.dumpedTable != nil else { return }
+        let traits = statement.traits
+        guard !traits.isDisjoint(with: [.rebuildsIndexes, .defersReindex]) || statement.dumpedTable != nil else {
+            return
+        }
         try self.perform(on: connection) { () throws(EngineError) in
             if let (definition, existing) = statement.dumpedTable {
                 try connection.createVirtualTable(definition, keeping: existing)
             } else {
-                try connection.definitions?.rebuildIndexes(on: connection)
+                try connection.definitions?.reindex(on: connection, isDeferred: traits.contains(.defersReindex))
             }
         }
     }
@@ -45,10 +76,9 @@ extension StatementRunner {
             try body()
         } catch {
             let code = ResultCode(Int32(clamping: error.code))
-            var failure = self.failure(code)
+            let failure = self.failure(code)
             // The connection may no longer know the reason.
-            if failure.message == code.text { (failure.message, failure.mayQuote) = (error.message, error.mayQuote) }
-            throw failure
+            throw failure.message == code.text ? error : failure
         }
     }
 }

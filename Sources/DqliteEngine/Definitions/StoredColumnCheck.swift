@@ -5,13 +5,14 @@ internal import DqliteProtocol
 /// Neither SQLite's integrity check nor REINDEX does that. A UNIQUE index on values that another version of a function
 /// has computed would accept duplicates.
 struct StoredColumnCheck {
-    /// A query for the name and the SQL of each table that may have such a column.
-    static let tables = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table' AND sql LIKE '%stored%'"
-
-    /// A query that returns a row if a value differs.
-    let query: String
+    let table: String
+    /// A condition that holds if the value of a row differs.
+    let condition: String
     /// Says that a value differs.
     let problem: String
+
+    /// A query that returns a row if a value differs.
+    var query: String { "SELECT 1 FROM main.\(self.table.quoted()) NOT INDEXED WHERE \(self.condition) LIMIT 1" }
 
     /// Returns the checks of the columns of a table whose values can depend on one of these definitions.
     static func all(ofTable table: String, sql: String, using keys: Set<DefinitionKey>) -> [StoredColumnCheck] {
@@ -27,10 +28,10 @@ struct StoredColumnCheck {
             let column = name.quoted()
             // Without an affinity of its own, the result gets that of the column. Only a REAL column also rounds it.
             return StoredColumnCheck(
-                query: """
-                    SELECT 1 FROM main.\(table.quoted()) NOT INDEXED
-                    WHERE \(column) COLLATE BINARY IS NOT +\(expression)
-                    AND NOT (typeof(\(column)) = 'real' AND \(column) IS \(expression) + 0.0) LIMIT 1
+                table: table,
+                condition: """
+                    \(column) COLLATE BINARY IS NOT +\(expression)
+                    AND NOT (typeof(\(column)) = 'real' AND \(column) IS \(expression) + 0.0)
                     """,
                 problem: "the column \(column) of the table \(table.quoted()) stores results of another version of "
                     .replacingControls(with: " ") + names)

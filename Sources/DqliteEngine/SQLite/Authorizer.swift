@@ -21,6 +21,8 @@ final class Authorizer {
         /// `true` if the PRAGMA `writable_schema` begins the restoration of a dump, `false` if it ends the restoration,
         /// or `nil` for other statements.
         var restoresDump: Bool?
+        /// Whether the statement is `PRAGMA defer_reindex`.
+        var defersReindex = false
         /// The name of the table or virtual table that the statement creates.
         var createdTable: String?
         /// The number of milliseconds to which the PRAGMA `busy_timeout` changes the session's timeout.
@@ -86,6 +88,10 @@ final class Authorizer {
     var remainingSelects = NestingLimit.maximumSelects
     /// Whether an action was rejected on the committed view because it needs the session's own connection.
     var needsOverlay = false
+    /// The functions of SQLite whose names mean something else in this database, which the connection lacks.
+    var missingFunctions: [String] = []
+    /// Whether a statement that creates or drops an object was compiled, possibly by an extension.
+    var hasSeenDefinition = false
     /// Whether SQLite has to skip the last action instead of rejecting the statement.
     private var skipsAction = false
     private var connection: OpaquePointer?
@@ -160,6 +166,11 @@ final class Authorizer {
         // Reject a recompilation here, before SQLite reads the new schema, which can take a long time.
         if self.deniesCompiling { return self.reject("the statement has to be compiled again") }
         if Self.changesStatistics(action, first) { self.findings.changesStatistics = true }
+        if action == SQLITE_ALTER_TABLE
+            || (action == SQLITE_INSERT || action == SQLITE_DELETE) && Self.isSchemaTable(first)
+        {
+            self.hasSeenDefinition = true
+        }
         switch action {
         // This is by far the most frequent action, so compare the first letter before the whole name.
         case SQLITE_READ:
@@ -278,6 +289,8 @@ final class Authorizer {
 
     private func allowsFunction(_ name: UnsafePointer<CChar>?) -> Bool {
         guard let name else { return true }
+        // Without a reason, the response has SQLite's message, which ``ConnectionDefinitions`` explains.
+        if self.missingFunctions.contains(where: { sqlite3_stricmp(name, $0) == 0 }) { return false }
         if sqlite3_stricmp(name, "like") == 0 || sqlite3_stricmp(name, "glob") == 0 { self.findings.patternCount += 1 }
         if Self.ownFunctions.contains(where: { sqlite3_stricmp(name, $0) == 0 }) { return self.allowsUseOfConnection() }
         guard let (function, reason) = Self.functions.first(where: { sqlite3_stricmp(name, $0.name) == 0 })
@@ -299,7 +312,7 @@ final class Authorizer {
     }
 
     /// Functions that return state of the session's own connection.
-    private static let ownFunctions = ["last_insert_rowid", "changes", "total_changes"]
+    static let ownFunctions = ["last_insert_rowid", "changes", "total_changes"]
 
     /// Functions that clients may not call. Some exist only in SQLite's shell or in some builds.
     private static let functions: [(name: String, reason: String)] = [
@@ -362,6 +375,9 @@ final class Authorizer {
             if self.view == .committed { return self.isForOverlay() }
             self.findings.restoresDump = isBeginning
             (self.findings.pragmaIsSetting, self.hasAllowedState) = (true, true)
+            return self.replacePragma(with: nil)
+        case .defersReindex:
+            self.findings.defersReindex = true
             return self.replacePragma(with: nil)
         case .setting:
             // A session with its own settings cannot use the shared read connections, so skip a PRAGMA that only sets

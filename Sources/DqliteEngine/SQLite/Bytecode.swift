@@ -15,6 +15,7 @@ enum Bytecode {
         let isInsert = connection.view == .overlay
         let opcodes = isInsert ? self.opcodesOfInserts : self.opcodesOfReads
         let functions = isInsert ? self.functionsOfInserts : self.functionsOfReads
+        let replacements = connection.definitions?.own.replacements ?? []
         let collations = connection.definitions?.own.collationPatterns ?? []
         var (count, start) = (0, 0)
         return self.allInstructions(of: statement, on: connection) { opcode, handle in
@@ -35,7 +36,8 @@ enum Bytecode {
             if opcodes.contains(opcode) { return true }
             guard self.calls.contains(opcode), let function = sqlite3_column_text(handle, 5) else { return false }
             // The operand has the form "name(number of arguments)".
-            return functions.contains(String(String(cString: function).prefix { $0 != "(" }))
+            let name = String(String(cString: function).prefix { $0 != "(" })
+            return functions.contains(name) && !replacements.contains(DefinitionKey(.function, name))
         }
     }
 

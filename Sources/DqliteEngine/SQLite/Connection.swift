@@ -58,7 +58,7 @@ final class Connection {
             self.limit(limits)
             self.memory.setConnection(handle)
         }
-        try self.configure()
+        try self.readingSchema(leniently: definitions?.mayMisreadSchema == true, self.configure)
     }
 
     // If statements remain, SQLite closes the connection when the last of them is finalized. Until then, the pager
@@ -76,11 +76,11 @@ final class Connection {
     /// Replaces functions that SQLite cannot interrupt although they can take a very long time.
     private func replaceFunctions() throws(EngineError) {
         let result = sf_register(
-            self.handle,
-            { context in
-                guard let context else { return 1 }
-                return Unmanaged<Progress>.fromOpaque(context).takeUnretainedValue().mayContinue() ? 0 : 1
-            }, Unmanaged.passUnretained(self.progress).toOpaque())
+            self.handle, { Connection.of(context: $0).progress.mayContinue() ? 0 : 1 },
+            { context, name in
+                let key = DefinitionKey(.function, String(cString: name!))
+                return Connection.of(context: context).definitions?.own.replacements.contains(key) == true ? 1 : 0
+            }, Unmanaged.passUnretained(self).toOpaque())
         guard result == SQLITE_OK else {
             throw EngineError(code: UInt64(result), quoting: "cannot use the database: \(self.message)")
         }
@@ -114,6 +114,11 @@ final class Connection {
         // Some distributions overwrite all deleted content with zeros. A transaction that drops a large table would
         // then contain all of its pages.
         if self.view == .overlay { try self.execute("PRAGMA secure_delete = FAST") }
+        self.installHandlers()
+    }
+
+    /// Installs the authorizer and the check of the progress. An extension can replace both while it loads.
+    func installHandlers() {
         self.authorizer.install(on: self.handle)
         sqlite3_progress_handler(
             self.handle, Progress.interval,
@@ -206,8 +211,10 @@ final class Connection {
             { call, _, _ in sqlite3_result_int64(call, Connection.of(call).counts.total) }, nil, nil, nil)
     }
 
-    private static func of(_ call: OpaquePointer?) -> Connection {
-        Unmanaged<Connection>.fromOpaque(sqlite3_user_data(call)).takeUnretainedValue()
+    private static func of(_ call: OpaquePointer?) -> Connection { Self.of(context: sqlite3_user_data(call)) }
+
+    private static func of(context: UnsafeMutableRawPointer?) -> Connection {
+        Unmanaged<Connection>.fromOpaque(context!).takeUnretainedValue()
     }
 
     /// Discards the result of `changes()` from the session's earlier connection. Call this after a statement has
@@ -241,9 +248,13 @@ final class Connection {
     func resetChanges(explaining sql: String) { try? self.execute("EXPLAIN \(sql)") }
 
     /// The message of the last error.
-    var message: String {
-        let message = String(cString: sqlite3_errmsg(self.handle))
-        return self.definitions?.explanation(of: message).map { "\(message); \($0)" } ?? message
+    var message: String { self.missingDefinition?.message ?? String(cString: sqlite3_errmsg(self.handle)) }
+
+    /// Returns the last error, which has this code.
+    func error(_ code: ResultCode) -> EngineError {
+        var error = EngineError(code: UInt64(code.value), quoting: self.message)
+        error.awaitsDefinition = self.missingDefinition?.isTemporary == true
+        return error
     }
 
     /// Returns `true` if this is the message of the last error, and SQLite or an application has worded it.
@@ -251,8 +262,10 @@ final class Connection {
         message == self.message && message != self.progress.mistake && message != Self.lacksRowID
     }
 
-    /// Whether the last error is about a function, a collation, or a module that another node may have.
-    var lacksDefinition: Bool { self.definitions?.explanation(of: String(cString: sqlite3_errmsg(self.handle))) != nil }
+    /// The last error if it is about a function, a collation, or a module that another node may have.
+    var missingDefinition: ConnectionDefinitions.Explanation? {
+        self.definitions?.explanation(of: String(cString: sqlite3_errmsg(self.handle)))
+    }
 
     /// Returns `true` if a transaction has exceeded the size limit since the last call.
     func takeLimitHit() -> Bool { rp_connection_take_limit_hit(self.handle) }
@@ -308,10 +321,10 @@ final class Connection {
     }
 
     /// Makes all connections of all nodes read the schema again. Call this only in the lane, with the write lock.
-    func raiseSchemaVersion() throws(ResultCode) {
-        var version: Int32 = 0
-        try self.forEachRow(of: "PRAGMA schema_version") { version = sqlite3_column_int($0, 0) }
-        do { try self.setSchemaVersion(version &+ 1) } catch { throw ResultCode(Int32(clamping: error.code)) }
+    func raiseSchemaVersion() throws(EngineError) { try self.setSchemaVersion(try self.schemaVersion() &+ 1) }
+
+    func schemaVersion() throws(EngineError) -> Int32 {
+        try self.texts(of: "PRAGMA main.schema_version").first.flatMap { Int32($0[0]) } ?? 0
     }
 
     private func setSchemaVersion(_ version: Int32) throws(EngineError) {
@@ -402,6 +415,35 @@ final class Connection {
             return result
         }
         if result != SQLITE_DONE { throw ResultCode(result) }
+    }
+
+    /// Runs one of the engine's own statements, and returns its rows. NULL is an empty text.
+    @discardableResult func texts(of sql: String) throws(EngineError) -> [[String]] {
+        var rows: [[String]] = []
+        do throws(ResultCode) {
+            try self.forEachRow(of: sql) { row in
+                let texts = (0..<sqlite3_column_count(row)).map { sqlite3_column_text(row, $0) }
+                rows.append(texts.map { $0.map { String(cString: $0) } ?? "" })
+            }
+        } catch {
+            throw self.error(error)
+        }
+        return rows
+    }
+
+    /// Runs the engine's own statements.
+    ///
+    /// - Parameter leniently: Whether SQLite skips the objects of the schema that it cannot read, and reads all of them
+    ///   again afterward.
+    func readingSchema<Result>(
+        leniently: Bool, _ body: () throws(EngineError) -> Result
+    ) throws(EngineError) -> Result {
+        guard leniently else { return try body() }
+        _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
+        let result = Swift.Result(catching: body)
+        _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 0)
+        try self.execute("PRAGMA writable_schema = RESET")
+        return try result.get()
     }
 
     /// Whether the session restores a dump. If so, it can write to the tables in which virtual tables keep their data.

@@ -6,11 +6,14 @@ extension PlainDatabase {
     ///
     /// - Parameter definitions: Those with which the indexes were built. Without them, the check omits the content of
     ///   the indexes of the tables that need them.
-    package static func check(
+    /// - Returns: The functions with SQLite's names with which the indexes do not match their tables.
+    @discardableResult package static func check(
         _ path: String, interruption: Interruption, definitions: Definitions = .none
-    ) throws(EngineError) {
-        try PlainDatabase(path, options: "mode=ro&immutable=1", interruption: interruption, definitions: definitions)
-            .check()
+    ) throws(EngineError) -> [DefinitionKey] {
+        let database = try PlainDatabase(
+            path, options: "mode=ro&immutable=1", interruption: interruption, definitions: definitions)
+        try database.check()
+        return database.doubtedFunctions.sorted()
     }
 
     /// Throws an error if the database is empty, shortened, or damaged.
@@ -21,8 +24,19 @@ extension PlainDatabase {
     /// - Returns: `false` if SQLite cannot evaluate the schema. The connection may then have placeholders for
     ///   collations and functions, and must not build indexes.
     @discardableResult func check() throws(EngineError) -> Bool {
+        do throws(EngineError) { return try self.checkOnce() } catch {
+            // Without its record, a file does not say whether a name means SQLite's function or an application's.
+            guard error.code == FailureCode.corrupt, !self.definitions.followsRecord,
+                (try? self.hideCalledFunctionsOfSQLite()) == true, (try? self.checkOnce()) != nil
+            else { throw error }
+            return false
+        }
+    }
+
+    private func checkOnce() throws(EngineError) -> Bool {
         try self.checkSize()
-        let tables = try self.run("SELECT quote(name) FROM sqlite_schema WHERE type = 'table' AND rootpage > 0")
+        let tables = try self.run("SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0")
+            .map { $0.quoted(with: "'") }
         try self.run("PRAGMA ignore_check_constraints = ON")
         // Without this limit, violated constraints could hide the damage after them.
         guard try self.obstacle(to: "PRAGMA integrity_check(\(Int32.max))") != nil else { return true }

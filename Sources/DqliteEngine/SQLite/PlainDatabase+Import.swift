@@ -23,7 +23,7 @@ extension PlainDatabase {
             found(try source.definitionRecord())
             try source.copy(to: path, canEvaluateSchema: canEvaluateSchema, hasFormat: hasFormat)
         }
-        try PlainDatabase(path, options: "mode=rw", interruption: interruption).run("PRAGMA journal_mode = WAL")
+        try Self.enableWAL(in: path, interruption)
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         defer { if descriptor >= 0 { close(descriptor) } }
         guard descriptor >= 0, fsync(descriptor) == 0 else {
@@ -38,6 +38,13 @@ extension PlainDatabase {
             let number = UInt32(checksums.values.count + 1)
             checksums.values.append(page.withUnsafeBytes { PageChecksums.checksum(of: $0, number: number) })
         }
+    }
+
+    private static func enableWAL(in path: String, _ interruption: Interruption) throws(EngineError) {
+        let database = try PlainDatabase(path, options: "mode=rw", interruption: interruption)
+        // SQLite then skips the calls in the schema that do not fit its own functions with the same names.
+        _ = dqlite_sqlite3_set(database.handle, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
+        try database.run("PRAGMA journal_mode = WAL")
     }
 
     /// Checks a database that nothing changes, and converts it if its pages do not have the format of a node.

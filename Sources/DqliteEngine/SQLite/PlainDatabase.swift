@@ -25,9 +25,11 @@ package final class PlainDatabase {
 
     private(set) var handle: OpaquePointer?
     let interruption: Interruption
-    let definitions: Definitions
+    var definitions: Definitions
     /// The tables whose indexes ``check()`` could not compare with their rows, as SQL literals.
     var uncheckedTables: Set<String> = []
+    /// The functions with SQLite's names that ``check()`` had to do without.
+    var doubtedFunctions: Set<DefinitionKey> = []
 
     /// - Parameter options: The query of the file's URI, such as `mode=ro`.
     init(

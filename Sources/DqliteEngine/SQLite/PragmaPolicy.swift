@@ -14,6 +14,8 @@ enum PragmaPolicy {
         /// The PRAGMA reads how long the session waits for the write lock, or changes it to this number of
         /// milliseconds.
         case busyTimeout(Int?)
+        /// The PRAGMA lets the transaction change the rows that keep a REINDEX from using new definitions.
+        case defersReindex
         case rejected(String)
     }
 
@@ -51,6 +53,8 @@ enum PragmaPolicy {
         case "writable_schema":
             guard let argument else { return .allowed(writes: false) }
             return .restoresDump(self.isOn(argument))
+        case "defer_reindex" where argument == nil || self.isOn(argument):
+            return .defersReindex
         case "busy_timeout":
             return .busyTimeout(argument.map { max(0, Int(Int32($0) ?? 0)) })
         case "cache_size":

@@ -44,13 +44,15 @@ final class Statement {
         static let readsPragma = Traits(rawValue: 2048)
         /// The statement reads the number of rows that earlier statements have changed.
         static let readsChanges = Traits(rawValue: 4096)
-        /// The statement stands for a REINDEX of everything on a node that has definitions.
+        /// The statement stands for a REINDEX of everything, where definitions can change their versions.
         static let rebuildsIndexes = Traits(rawValue: 8192)
         /// The statement changes the statistics of the query planner.
         static let changesStatistics = Traits(rawValue: 16384)
+        /// The statement stands for `PRAGMA defer_reindex`.
+        static let defersReindex = Traits(rawValue: 32768)
 
         /// A statement with one of these is never cached.
-        static let isCompiledForEachRun: Traits = [.isPragma, .isExplain]
+        static let isCompiledForEachRun: Traits = [.isPragma, .isExplain, .rebuildsIndexes]
     }
 
     let handle: OpaquePointer
@@ -171,8 +173,7 @@ final class Statement {
         }
         connection.beginMemory()
         // A REINDEX cannot be compiled without the definitions that it is about to put into use.
-        if connection.definitions?.own.isEmpty == false, let tail = SQLText.end(ofOnly: "REINDEX", in: sql, from: start)
-        {
+        if connection.definitions?.isActive == true, let tail = SQLText.end(ofOnly: "REINDEX", in: sql, from: start) {
             authorizer.findings = Authorizer.Findings()
             let statement = try self.standIn([.writes, .needsOverlay, .rebuildsIndexes], on: connection)
             return Compiled(statement: statement, tail: tail)
@@ -197,6 +198,11 @@ final class Statement {
         }
         let tail = start + (end.map { $0 - address } ?? text.count)
         guard var handle else { return Compiled(statement: nil, tail: tail) }
+        if authorizer.findings.defersReindex, sqlite3_stmt_isexplain(handle) == 0 {
+            sqlite3_finalize(handle)
+            let statement = try self.standIn([.writes, .needsOverlay, .defersReindex], on: connection)
+            return Compiled(statement: statement, tail: tail)
+        }
         if let replacement = authorizer.findings.replacement {
             sqlite3_finalize(handle)
             handle = try self.compile(replacement, on: connection)
@@ -248,11 +254,9 @@ final class Statement {
 
     /// Runs a query of the engine, and returns the values of its first column.
     private static func texts(_ sql: String, on connection: Connection) throws(ResultCode) -> [String] {
-        var texts: [String] = []
-        try connection.forEachRow(of: sql) { row in
-            if let text = sqlite3_column_text(row, 0) { texts.append(String(cString: text)) }
+        do { return try connection.texts(of: sql).map { $0[0] } } catch {
+            throw ResultCode(Int32(clamping: error.code))
         }
-        return texts
     }
 
     /// Returns `true` if a statement locks the database for writing.

@@ -44,6 +44,9 @@ final class RowReader {
 
     /// - Parameter image: A temporary copy of the database, which the reader changes.
     init(_ image: PageFile, isLost: [Bool], definitions: Definitions) throws(EngineError) {
+        for key in definitions.withheld where key.kind == .function && Definitions.ofSQLite[key] != nil {
+            self.placeholders[key] = "no such function: \(key.name)"
+        }
         var blank = Array("SQLite format 3\0".utf8) + [16, 0, 1, 1, 0, 64, 32, 32]
         blank += Array(repeating: 0, count: PageFile.pageSize - blank.count)
         // The format of the schema, UTF-8, and an empty leaf.

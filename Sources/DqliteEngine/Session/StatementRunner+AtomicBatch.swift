@@ -49,6 +49,7 @@ extension StatementRunner {
         }
         let commits = execution.batch?.scope == .transaction
         let commitsTemporary = commits && connection.isWritingTemporary
+        try connection.definitions?.checkCommit()
         try self.control(commits ? "COMMIT" : "RELEASE \(Self.batchSavepoint)", on: connection)
         if commits, self.holdsWriteLock { connection.definitions?.committed(on: connection) }
         if commitsTemporary { execution.effects.hasChangedSession = true }

@@ -13,9 +13,10 @@ extension StatementRunner {
         if UInt64(code.value) == FailureCode.notLeader { return self.database.lastLoss.error(outcome: .notCommitted) }
         var error = EngineError(code: UInt64(code.value), message: self.message(of: code))
         error.mayQuote = error.message != code.text && self.connection?.isForeign(error.message) == true
-        // With this code, clients repeat a local read on the leader, which may have the definition.
-        if code.primary == SQLITE_ERROR, self.connection?.lacksDefinition == true, !self.database.isLeading {
-            error.code = FailureCode.notLeader
+        if code.primary == SQLITE_ERROR, let missing = self.connection?.missingDefinition {
+            error.awaitsDefinition = missing.isTemporary
+            // With this code, clients repeat a local read on the leader, which may have the definition.
+            if !self.database.isLeading { error.code = FailureCode.notLeader }
         }
         do throws(EngineError) {
             // SQLite can report a failed read as another error, such as a missing table.

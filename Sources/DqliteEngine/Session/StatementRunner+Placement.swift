@@ -83,6 +83,7 @@ extension StatementRunner {
         case .pool, .ending, .preparation: break
         }
         if kind == .querySQL, SQLText.isBlank(sql, from: offset) { throw Self.emptyStatement }
+        if offset == 0 { self.replaceConnection(before: sql) }
         let statement: Statement?
         do throws(EngineError) {
             statement = try self.compileNext(sql, on: try self.use(view))

@@ -97,7 +97,7 @@ extension StatementRunner {
         self.stopFlag.attach(connection.handle)
         connection.isBrief = false
         connection.progress.begin(isBrief: false)
-        try self.updateDefinitions(of: connection)
+        try self.updateDefinitions(of: connection) { SQLText.end(ofOnly: "REINDEX", in: sql, from: start) != nil }
         connection.authorizer.findings.pragmaIsSetting = false
         // A setting takes effect while it is compiled, even below EXPLAIN or before a syntax error.
         defer {

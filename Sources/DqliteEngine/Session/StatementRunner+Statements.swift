@@ -309,7 +309,9 @@ extension StatementRunner {
         // SQLite reads the statistics only with the schema. Without an open transaction, this is a second one, but in
         // the same batch.
         if self.holdsWriteLock, traits.contains(.writes), connection.authorizer.findings.changesStatistics {
-            do { try connection.raiseSchemaVersion() } catch { throw self.failure(error) }
+            do { try connection.raiseSchemaVersion() } catch {
+                throw self.failure(ResultCode(Int32(clamping: error.code)))
+            }
         }
         try self.checkWriteLock()
         self.releaseWriteLockUnlessWriting()

@@ -13,7 +13,7 @@ public struct DqliteCollation: Sendable {
     /// DqliteCollation("caseless") { $0.lowercased() }
     /// ```
     /// - Parameters:
-    ///   - name: The name in SQL. It cannot be BINARY, NOCASE, or RTRIM.
+    ///   - name: The name in SQL. It cannot be BINARY.
     ///   - version: Raise this number whenever the order changes. A node does not use the collation in a database whose
     ///     schema depends on another version.
     ///   - key: Returns the same key whenever it receives the same text.
@@ -29,7 +29,7 @@ public struct DqliteCollation: Sendable {
     /// Creates a collation from a comparison.
     ///
     /// - Parameters:
-    ///   - name: The name in SQL. It cannot be BINARY, NOCASE, or RTRIM.
+    ///   - name: The name in SQL. It cannot be BINARY.
     ///   - version: Raise this number whenever the order changes.
     ///   - compare: Returns a negative number if the first text comes first, zero if both are equal, and a positive
     ///     number otherwise. It must be a total order, or indexes lose rows.

@@ -60,6 +60,9 @@ package final class LoadedDefinitions: Sendable {
 
     var isEmpty: Bool { self.code.isEmpty && self.extensions.isEmpty }
 
+    /// The definitions, or none if they are not loaded yet.
+    var current: Definitions { self.loaded.withLock { $0 } ?? .none }
+
     /// Throws an error if a definition is invalid, or if an extension cannot be loaded. Blocks on disk I/O.
     package func check() throws(DqliteNodeError) { _ = try self.get() }
 
@@ -77,4 +80,10 @@ package final class LoadedDefinitions: Sendable {
             throw DqliteNodeError(.invalidConfiguration, error.message)
         }
     }
+}
+
+extension DqliteNode {
+    /// The definitions of the node, or none if it has not started.
+    package var definitions: Definitions { self.configuration.definitions.current }
+    package var functions: [DqliteFunction] { self.configuration.functions }
 }

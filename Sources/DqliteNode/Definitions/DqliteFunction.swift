@@ -1,4 +1,4 @@
-import DqliteEngine
+package import DqliteEngine
 import DqliteProtocol
 public import DqliteValues
 import NIOCore
@@ -12,9 +12,13 @@ import NIOCore
 /// The closure runs on the threads of the databases, possibly on several at once, and cannot be interrupted. It must
 /// not use a database or have side effects, because a read can run again. See `docs/functions.md`.
 public struct DqliteFunction: Sendable {
-    let definition: Definition
+    package let definition: Definition
+    package let argumentTypes: [Any.Type]
+    package let resultType: Any.Type
 
-    private init(_ definition: Definition) { self.definition = definition }
+    private init(_ definition: Definition, _ argumentTypes: [Any.Type], _ resultType: Any.Type) {
+        (self.definition, self.argumentTypes, self.resultType) = (definition, argumentTypes, resultType)
+    }
 
     /// Creates a scalar function.
     ///
@@ -22,7 +26,7 @@ public struct DqliteFunction: Sendable {
     /// DqliteFunction("fold", isDeterministic: true) { (text: String) in text.lowercased() }
     /// ```
     /// - Parameters:
-    ///   - name: The name in SQL. It cannot be that of one of SQLite's own functions.
+    ///   - name: The name in SQL. It can replace one of SQLite's own functions.
     ///   - version: Raise this number whenever a result changes. A node does not use the function in a database whose
     ///     schema depends on another version.
     ///   - isDeterministic: Whether the same arguments always lead to the same result, or to the same error. Indexes
@@ -32,20 +36,20 @@ public struct DqliteFunction: Sendable {
         _ name: String, version: Int = 1, isDeterministic: Bool = false,
         _ body: @escaping @Sendable (repeat each Argument) throws -> Output
     ) {
-        var count = 0
-        for _ in repeat (each Argument).self { count += 1 }
-        let scalar = Definition.Body.scalar(argumentCount: count, isDeterministic: isDeterministic) { call in
+        var types: [Any.Type] = []
+        for type in repeat (each Argument).self { types.append(type) }
+        let scalar = Definition.Body.scalar(argumentCount: types.count, isDeterministic: isDeterministic) { call in
             try Arguments.with(call) { arguments in
                 try call.finish(encoding: try body(repeat try arguments.next((each Argument).self)))
             }
         }
-        self.init(Definition(name, version: version, scalar))
+        self.init(Definition(name, version: version, scalar), types, Output.self)
     }
 
     /// Creates an aggregate function. It cannot be used with OVER.
     ///
     /// - Parameters:
-    ///   - name: The name in SQL. It cannot be that of one of SQLite's own functions.
+    ///   - name: The name in SQL. It can replace one of SQLite's own functions.
     ///   - version: Raise this number whenever a result changes.
     ///   - initial: The state of each group before its first row.
     ///   - step: Adds the arguments of a row to the state.
@@ -55,9 +59,9 @@ public struct DqliteFunction: Sendable {
         step: @escaping @Sendable (inout State, repeat each Argument) throws -> Void,
         result: @escaping @Sendable (State) throws -> Output
     ) -> DqliteFunction {
-        var count = 0
-        for _ in repeat (each Argument).self { count += 1 }
-        let aggregate = Definition.Body.aggregate(argumentCount: count) {
+        var types: [Any.Type] = []
+        for type in repeat (each Argument).self { types.append(type) }
+        let aggregate = Definition.Body.aggregate(argumentCount: types.count) {
             var state = initial
             return Definition.Accumulator { call in
                 try Arguments.with(call) { arguments in
@@ -67,7 +71,7 @@ public struct DqliteFunction: Sendable {
                 try Arguments.with(call) { _ in try call.finish(encoding: try result(state)) }
             }
         }
-        return DqliteFunction(Definition(name, version: version, aggregate))
+        return DqliteFunction(Definition(name, version: version, aggregate), types, Output.self)
     }
 }
 

@@ -31,7 +31,7 @@ extension DqliteNode {
         let missing = Mutex<[String]>([])
         try await Self.interruptible { [configuration = self.configuration] interruption in
             do {
-                try Engine.checkFileName(name)
+                let name = try Engine.checkedFileName(of: name)
                 try DatabaseImport(
                     name: name, file: file, configuration: configuration, interruption: interruption, work: work
                 ) { keys in

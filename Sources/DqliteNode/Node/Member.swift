@@ -151,9 +151,7 @@ final class Member: Sendable {
             driver.map { $0.view.configuration.version >= .parts } ?? false
         }
         configuration.definitions = try self.configuration.definitions.get()
-        configuration.recordsDefinitions = { [weak driver = self.driver] in
-            driver.map { $0.view.configuration.version >= .definitions } ?? false
-        }
+        configuration.clusterVersion = { [weak driver = self.driver] in driver?.view.configuration.version ?? .oldest }
         configuration.nodeName = "node \(self.id) at \(self.address)"
         configuration.lacksSpace = { [weak driver = self.driver] in driver?.append(.diskIsFull) }
         configuration.endTerm = { [weak driver = self.driver] in driver?.append(.endTerm($0)) }

@@ -74,15 +74,18 @@ package final class PartialFile: Sendable {
     /// Checks the content, makes it durable, and moves the file to its path, where it replaces an older database.
     ///
     /// - Parameter definitions: Those with which the indexes were built, as far as they are at hand.
+    /// - Returns: The functions with SQLite's names with which the indexes do not match, such as "the function concat".
     /// - Throws: ``DqliteNodeError``, or `CancellationError` if the task is canceled.
-    package func finish(with definitions: LoadedDefinitions = .none) async throws {
+    @discardableResult package func finish(with definitions: LoadedDefinitions = .none) async throws -> [String] {
         try await self.finish(checkingWith: try await DqliteNode.blocking { try definitions.get() })
     }
 
-    func finish(checkingWith definitions: Definitions) async throws {
+    @discardableResult func finish(checkingWith definitions: Definitions) async throws -> [String] {
         try await DqliteNode.interruptible { interruption in
+            let doubted: [DefinitionKey]
             do throws(EngineError) {
-                try PlainDatabase.check(self.temporaryPath, interruption: interruption, definitions: definitions)
+                doubted = try PlainDatabase.check(
+                    self.temporaryPath, interruption: interruption, definitions: definitions)
             } catch {
                 throw DqliteNodeError(
                     .backup, "the copy has failed its check, so \(self.path) was not written: \(error.message)")
@@ -95,6 +98,7 @@ package final class PartialFile: Sendable {
                 let parent = self.path.lastIndex(of: "/").map { String(self.path[...$0]) } ?? "."
                 try SnapshotFiles.syncDirectory(parent)
             }
+            return doubted.map(\.description)
         }
     }
 

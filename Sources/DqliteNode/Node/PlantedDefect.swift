@@ -17,7 +17,7 @@
         case acknowledgesBeforeDurable, removesAnyVote, leadsWithoutApplying, suspicionEndsPromise
         case confirmsEarlyResponses, keepsProofAfterRestart, trustsSnapshotBeforeItOpens, takesAnyCommitAsProof
         case hidesLostSession, deniesStatementThatRan, provesOnlySomeErrors, reservesOnlyWhenApplied
-        case ignoresFailedRead
+        case ignoresFailedRead, usesAnyVersion
         /// A node in repair forgets to which cluster its old files belong (rule 45).
         case formsDuringRepair
         /// These break rule 66.
@@ -45,6 +45,7 @@
             case .provesOnlySomeErrors: .provesOnlySomeErrors
             case .reservesOnlyWhenApplied: .reservesOnlyWhenApplied
             case .ignoresFailedRead: .ignoresFailedRead
+            case .usesAnyVersion: .usesAnyVersion
             default: []
             }
         }

@@ -174,7 +174,9 @@ package struct DirectorySalvage {
         data.work.report("Checking \(name.debugDescription)")
         let conflicts = database.conflicts(with: self.definitions, at: plan.index ?? .zero)
         let definitions = self.definitions.without(conflicts)
-        var notes = conflicts.map { "the given version of \($0) is not used, because it has not built this database" }
+        var notes = conflicts.filter { self.definitions.record.versions[$0] != nil }.map {
+            "the given version of \($0) is not used, because it has not built this database"
+        }
         var isExact = lostPages == 0
         do throws(EngineError) {
             if isExact { try PlainDatabase.check(copy, interruption: .init(), definitions: definitions) }

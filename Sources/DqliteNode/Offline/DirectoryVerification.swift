@@ -68,7 +68,8 @@ package struct DirectoryVerification: Sendable {
         let redo = database.changes(after: progress.done, through: progress.intent)
         let isDeleted = database.changes.last?.leavesBlank ?? !database.hasContent
         if !isDeleted { self.databaseCount += 1 }
-        for key in database.conflicts(with: self.definitions, at: data.lastIndex) {
+        for key in database.conflicts(with: self.definitions, at: data.lastIndex)
+        where self.definitions.record.versions[key] != nil {
             self.notes.append("\(path) was not built with the given version of \(key)")
         }
         // The log has all pages of such a database.

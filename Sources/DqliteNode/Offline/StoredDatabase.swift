@@ -82,8 +82,7 @@ struct StoredDatabase {
     /// Returns the definitions of which the database needs another version after an entry, in order.
     func conflicts(with definitions: Definitions, at index: LogIndex) -> [DefinitionKey] {
         let newer = self.changes(after: self.progress.intent, through: index).last { $0.definitions != nil }
-        return DefinitionRecord(newer?.definitions ?? self.progress.definitions).conflicts(with: definitions.record)
-            .sorted()
+        return definitions.conflicts(with: DefinitionRecord(newer?.definitions ?? self.progress.definitions)).sorted()
     }
 
     /// The checksums of the database after the entry at `intent`, or `nil` if no source matches the recorded digest.

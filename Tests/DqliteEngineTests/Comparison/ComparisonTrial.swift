@@ -49,7 +49,7 @@ struct ComparisonTrial {
             $0.statementCacheCapacity = 0
             $0.maximumIdleWriters = self.closesConnections ? 1 : 256
             $0.runsShortReadsOnCaller = self.seed % 3 == 0
-            ($0.definitions, $0.recordsDefinitions) = (definitions, { true })
+            ($0.definitions, $0.clusterVersion) = (definitions, { .newest })
         }
         engine.log.change { $0.commitsImmediately = false }
         defer { engine.engine.abandon() }

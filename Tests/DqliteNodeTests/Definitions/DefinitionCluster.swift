@@ -4,18 +4,24 @@ import DqliteTesting
 import Logging
 import Testing
 
-/// Two versions of a function and of a collation, with different results.
+/// Three versions of a function and of a collation, with different results. Version 3 ignores an accent, but not case.
 enum SampleDefinitions {
+    static func fold(_ text: String, version: Int) -> String {
+        version == 1 ? text.lowercased() : version == 2 ? text.uppercased() : text.replacing("é", with: "e")
+    }
+
+    static func key(_ text: String, version: Int) -> String {
+        version == 2 ? String(text.lowercased().reversed()) : Self.fold(text, version: version)
+    }
+
     static func fold(_ version: Int) -> DqliteFunction {
         DqliteFunction("fold", version: version, isDeterministic: true) { (text: String) in
-            version == 1 ? text.lowercased() : text.uppercased()
+            Self.fold(text, version: version)
         }
     }
 
     static func sorted(_ version: Int) -> DqliteCollation {
-        DqliteCollation("sorted", version: version) {
-            version == 1 ? $0.lowercased() : String($0.lowercased().reversed())
-        }
+        DqliteCollation("sorted", version: version) { Self.key($0, version: version) }
     }
 
     static let squares = DqliteFunction.aggregate("squares", initial: 0) { (sum: inout Int, value: Int) in

@@ -60,11 +60,6 @@ import Testing
             try await cluster.restart(1, version: 2)
             try await cluster.withClient { client in
                 try await self.expectRefusal(client) { "depends on version 1 of \($0), but node 1 at " }
-                // A transaction could be rolled back, so it cannot change the version.
-                let error = await #expect(throws: (any Error).self) {
-                    try await client.withTransaction { try await $0.execute("REINDEX") }
-                }
-                #expect((error as? DqliteError)?.server?.message.contains("outside of a transaction") == true)
                 #expect(try await cluster.status().members[0].definitionWarnings.count == 2)
                 try await client.execute("REINDEX")
                 try await self.expectIntact(client)
@@ -315,7 +310,7 @@ import Testing
                 try await cluster.restart(1, version: 1) {
                     ($0.newestVersion, $0.consensus.upgradeDelay) = (.newest, .zero)
                 }
-                while try await cluster.status().version != 4 { try await Task.sleep(for: .milliseconds(20)) }
+                while try await cluster.status().version != 5 { try await Task.sleep(for: .milliseconds(20)) }
                 try await cluster.withClient { client in
                     try await client.execute("CREATE TABLE other (a)")
                     try await self.expectRefusal(client) { "not checked with version 1 of \($0)" }

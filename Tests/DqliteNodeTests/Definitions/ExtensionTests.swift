@@ -1,5 +1,6 @@
 // The SQLite of macOS cannot load extensions.
 #if os(Linux)
+    import DqliteClient
     import DqliteNode
     import DqliteTesting
     import Foundation
@@ -16,6 +17,7 @@
             let path = "\(folder)/\(UUID()).so"
             let source = """
                 #include <sqlite3ext.h>
+                #include <stdlib.h>
                 SQLITE_EXTENSION_INIT1
                 static void scale(sqlite3_context *context, int count, sqlite3_value **values) {
                     sqlite3_result_int(context, \(factor) * sqlite3_value_int(values[0]));
@@ -24,6 +26,26 @@
                 void needed(void *data, sqlite3 *db, int encoding, const char *name) {
                     sqlite3_create_collation(db, name, SQLITE_UTF8, 0, same);
                 }
+                // A module whose tables have one row. With data, it has the mark, and 2 makes it need an argument.
+                static int connect(sqlite3 *db, void *data, int count, const char *const *words, sqlite3_vtab **table,
+                                   char **error) {
+                    if (data == (void *)2 && count < 4) return SQLITE_ERROR;
+                    *table = calloc(1, sizeof **table);
+                    if (data) sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY);
+                    return sqlite3_declare_vtab(db, "CREATE TABLE x (value)");
+                }
+                struct cursor { sqlite3_vtab_cursor base; int isDone; };
+                static int plan(sqlite3_vtab *table, sqlite3_index_info *info) { return SQLITE_OK; }
+                static int drop(sqlite3_vtab *table) { return free(table), SQLITE_OK; }
+                static int begin(sqlite3_vtab *table, sqlite3_vtab_cursor **c) { return *c = calloc(1, 64), SQLITE_OK; }
+                static int end(sqlite3_vtab_cursor *c) { return free(c), SQLITE_OK; }
+                static int first(sqlite3_vtab_cursor *c, int a, const char *b, int n, sqlite3_value **v) { return 0; }
+                static int next(sqlite3_vtab_cursor *c) { return ((struct cursor *)c)->isDone = 1, SQLITE_OK; }
+                static int done(sqlite3_vtab_cursor *c) { return ((struct cursor *)c)->isDone; }
+                static int column(sqlite3_vtab_cursor *c, sqlite3_context *context, int number) {
+                    return sqlite3_result_text(context, "secret", -1, 0), SQLITE_OK;
+                }
+                sqlite3_module module = {1, connect, connect, plan, drop, drop, begin, end, first, next, done, column};
                 int sqlite3_extension_init(sqlite3 *db, char **error, const sqlite3_api_routines *api) {
                     SQLITE_EXTENSION_INIT2(api);
                     sqlite3_create_function(db, "peek", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, 0, scale, 0, 0);
@@ -121,16 +143,95 @@
             }
         }
 
+        private func withClient(_ paths: [String], _ body: (DqliteTestCluster, DqliteClient) async throws -> Void)
+            async throws
+        {
+            try await DqliteTestCluster.with(nodes: 1, configure: { $0.extensions = paths.map { .init(path: $0) } }) {
+                cluster in try await cluster.withClient { try await body(cluster, $0) }
+            }
+        }
+
+        @Test func clientsCannotUseModulesWithTheMark() async throws {
+            try await withTemporaryDirectoryAsync { folder in
+                let modules = ["open", "scan", "parse"].enumerated().map {
+                    "sqlite3_create_module(db, \"\($1)\", &module, (void *)\($0));"
+                }
+                let path = try Self.library(in: folder, factor: 2, more: modules.joined())
+                let row = "'table', 't', 't', 0, 'CREATE VIRTUAL TABLE t USING parse (a)'"
+                let forged =
+                    "CREATE TABLE u (a); PRAGMA writable_schema = ON; INSERT INTO sqlite_schema VALUES (\(row))"
+                #expect(try PlainDefinitions(path: folder + "/app.db").run(forged).failure == "")
+                for sql in [
+                    "SELECT * FROM scan", "CREATE VIRTUAL TABLE v USING scan", "CREATE VIRTUAL TABLE v USING parse (a)",
+                    "/* */ create virtual table temp.probed using 'Parse' (a);", "SELECT * FROM t",
+                ] {
+                    // Each node finds the marks anew.
+                    try await self.withClient([path]) { _, client in
+                        if sql.hasSuffix(" t") {
+                            try await client.importDatabase(named: "test", from: folder + "/app.db", replacing: true)
+                            #expect(try await client.failure(of: "REINDEX") == "")
+                        }
+                        let failure = try await client.withConnection { try await $0.failure(of: sql) }
+                        #expect(failure.hasSuffix("unsafe for the SQL of clients"), "\(sql): \(failure)")
+                        try await client.execute("CREATE VIRTUAL TABLE w USING open (a)")
+                        #expect(try await client.texts("SELECT * FROM w, open") == ["secret"])
+                    }
+                }
+            }
+        }
+
+        @Test func laterExtensionWinsAlsoOverSQLite() async throws {
+            try await withTemporaryDirectoryAsync { folder in
+                let more = """
+                    sqlite3_exec(db, "SELECT * FROM sqlite_schema; PRAGMA compile_options", 0, 0, 0);
+                    sqlite3_create_function(db, "ltrim", -1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, 0, scale, 0, 0);
+                    sqlite3_create_collation(db, "nocase", SQLITE_UTF8, 0, same);
+                    sqlite3_create_module(db, "json_each", &module, 0);
+                    for (int i = 0; i < 1800; i++) {
+                        char name[9];
+                        sqlite3_snprintf(9, name, "f%d", i / 2);
+                        sqlite3_create_function(db, name, 1 + i % 2, SQLITE_UTF8, 0, scale, 0, 0);
+                    }
+                    """
+                let paths = [
+                    try Self.library(in: folder, factor: 2, name: "abs", more: more),
+                    try Self.library(in: folder, factor: 3, name: "abs"),
+                ]
+                try await self.withClient(paths) { cluster, client in
+                    let sql =
+                        "SELECT abs(-1) || ltrim(5) || ('a' = 'b' COLLATE nocase) || f899(1, 2) || value FROM json_each"
+                    #expect(try await client.texts(sql) == ["-31012secret"])
+                    try await client.execute("CREATE TABLE t (a COLLATE nocase); CREATE INDEX i ON t (abs(a))")
+                    try await client.execute("CREATE VIRTUAL TABLE v USING json_each")
+                    try await cluster.restart(1, version: nil) { $0.extensions = [] }
+                    let warnings = try await cluster.status().members[0].definitionWarnings.map {
+                        $0.prefix { $0 != "," }
+                    }
+                    let lacking = ["collation nocase", "function abs", "module json_each"]
+                    #expect(warnings == lacking.map { "it lacks the \($0)" })
+                }
+            }
+        }
+
         @Test func unusableExtensionStopsTheNode() async throws {
             try await withTemporaryDirectoryAsync { folder in
                 let good = try Self.library(in: folder, factor: 2)
-                let collation = #"sqlite3_create_collation(db, "nocase", SQLITE_UTF8, 0, same);"#
+                func library(_ code: String) throws -> String { try Self.library(in: folder, factor: 2, more: code) }
+                let write = #"sqlite3_exec(db, "CREATE TABLE IF NOT EXISTS own (a)", 0, 0, error)"#
                 for (path, message) in [
                     (folder + "/missing.so", "No such file"), (folder, "not a regular file"),
                     (good + ".c", "cannot load the extension"), (good + "@0", "versions are at least 1"),
-                    (good, "which the node already has"),
-                    (try Self.library(in: folder, factor: 2, name: "lower"), "replaces the function lower"),
-                    (try Self.library(in: folder, factor: 2, more: collation), "replaces the collation NOCASE"),
+                    (good, "is named twice"), (try library("int gone(void); gone();"), "undefined symbol: gone"),
+                    (
+                        try library(#"sqlite3_create_collation(db, "binary", SQLITE_UTF8, 0, same);"#),
+                        "collation binary"
+                    ),
+                    (try library("if (\(write)) return SQLITE_ERROR;"), "it changes the database when it loads"),
+                    (try library(write + ";"), "it changes the database when it loads"),
+                    (
+                        try library(#"sqlite3_exec(db, "PRAGMA foreign_keys = 0", 0, 0, 0);"#),
+                        "runs PRAGMA foreign_keys"
+                    ),
                 ] {
                     let result = try await self.tool(
                         "node", "--address", "127.0.0.1:0", "--data-dir", folder + "/data", "--extension", path,

@@ -181,7 +181,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ([DqliteFunction("LOWER") { 1 }], "the function lower belongs to SQLite"),
+        ([DqliteFunction("CHANGES") { 1 }], "no definition can replace the function changes"),
         ([DqliteFunction("a") { 1 }, DqliteFunction("A") { 2 }], "the function a is defined twice"),
         ([DqliteFunction("a") { 1 }, DqliteFunction("a", version: 2) { (x: Int) in x }], "the same version"),
         ([DqliteFunction("a", version: 0) { 1 }], "at least 1"), ([DqliteFunction("") { 1 }], "1 to 255 bytes"),

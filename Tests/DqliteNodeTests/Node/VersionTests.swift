@@ -81,8 +81,8 @@ private final class MixedCluster {
 @Suite(.timeLimit(.minutes(3)))
 struct VersionTests {
     @Test func newClustersHaveNewestVersion() async throws {
-        try await MixedCluster.with([.newest, .newest, .newest]) { #expect($0.versions == [4]) }
-        try await withNode { #expect($0.node.status?.version == 4) }
+        try await MixedCluster.with([.newest, .newest, .newest]) { #expect($0.versions == [5]) }
+        try await withNode { #expect($0.node.status?.version == 5) }
     }
 
     @Test func versionRisesOnCommandOnceAllMembersSupportIt() async throws {
@@ -98,8 +98,8 @@ struct VersionTests {
             #expect(silent.status == 1 && silent.output.contains("at \(cluster.addresses[1]) does not respond"))
             #expect(cluster.versions == [2])
             try await cluster.start(1, as: .newest)
-            for _ in 0..<2 { #expect(try await cluster.upgrade() == ("The cluster has version 4.\n", 0)) }
-            try await cluster.wait { cluster.versions == [4] }
+            for _ in 0..<2 { #expect(try await cluster.upgrade() == ("The cluster has version 5.\n", 0)) }
+            try await cluster.wait { cluster.versions == [5] }
 
             try await cluster.start(1, as: .oldest, wiped: true)
             try await cluster.wait { cluster.hasLogged("the other node supports only 2; upgrade that node") }
@@ -107,7 +107,7 @@ struct VersionTests {
         }
     }
 
-    @Test(arguments: [2, 3] as [UInt8]) func versionRisesAfterDelay(from first: UInt8) async throws {
+    @Test(arguments: [2, 3, 4] as [UInt8]) func versionRisesAfterDelay(from first: UInt8) async throws {
         try await MixedCluster.with(Array(repeating: ClusterVersion(rawValue: first), count: 3)) { cluster in
             cluster.delay = .milliseconds(400)
             for index in 0..<3 {
@@ -115,7 +115,7 @@ struct VersionTests {
                 try await cluster.start(index, as: .newest)
                 try await cluster.wait { cluster.nodes[index]?.node.status?.leader != nil }
             }
-            try await cluster.wait { cluster.versions == [4] }
+            try await cluster.wait { cluster.versions == [5] }
             #expect(cluster.hasLogged("The cluster has a newer version"))
         }
     }
@@ -128,7 +128,7 @@ struct VersionTests {
         let members = [0, 1, 2, 3].map {
             VersionedMember(serverID: UInt64($0 + 1), address: "\($0):1", role: .voter, flags: $0)
         }
-        let described = VersionedConfiguration(version: 4, clusterCreated: 5, clusterNumber: 6, members: members)
+        let described = VersionedConfiguration(version: 5, clusterCreated: 5, clusterNumber: 6, members: members)
         #expect(configuration.encoded() == (try? described.dqliteBytes()))
     }
 

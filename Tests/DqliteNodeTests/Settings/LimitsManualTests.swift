@@ -34,7 +34,7 @@ import Testing
             "Seeds and stored members": "\(LeaderSearch<Int>.maximumAddresses)",
             "Bytes in the name of a database": "\(DatabaseName.maximumLength)",
             "Idle sessions of a connection": "\(StatelessSlots.retained)",
-            "Functions and collations": "\(Definitions.maximumCount)",
+            "Functions and collations": "\(Definitions.maximumCounts.names)",
             "Imports at a time": "\(Uploads.maximumCount)",
             "Remembered host names": "\(HostResolver.maximumHosts)",
         ]

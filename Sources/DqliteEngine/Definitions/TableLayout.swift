@@ -1,0 +1,82 @@
+internal import DqliteProtocol
+
+/// The columns, indexes, and foreign keys of a table, as SQLite reports them.
+struct TableLayout {
+    struct Column {
+        var name: String
+        var isNotNull: Bool
+        var isGenerated: Bool
+        /// The position in the primary key from 1 on, or zero.
+        var keyPosition: Int
+    }
+
+    struct Index {
+        var name: String
+        var isUnique: Bool
+        var isPrimaryKey: Bool
+        /// The column of each part of its key, which is empty for an expression, and its collation.
+        var parts: [(column: String, collation: String)]
+        /// The statement that has created it, or `nil` if it belongs to a constraint.
+        var sql: String?
+    }
+
+    struct ForeignKey {
+        var id: String
+        var parent: String
+        var columns: [String]
+        /// The columns of the parent, or none for its primary key.
+        var parentColumns: [String]
+    }
+
+    let name: String
+    let sql: String
+    let columns: [Column]
+    /// The indexes, beginning with the primary key.
+    let indexes: [Index]
+    let foreignKeys: [ForeignKey]
+
+    /// Returns all tables of a database, except for virtual ones.
+    static func all(on connection: Connection) throws(EngineError) -> [TableLayout] {
+        let objects = try connection.texts(of: "SELECT name, sql, type FROM main.sqlite_schema WHERE rootpage > 0")
+        let statements = Dictionary(objects.filter { !$0[1].isEmpty }.map { ($0[0], $0[1]) }) { $1 }
+        return try objects.filter { $0[2] == "table" }.map { row throws(EngineError) in
+            try TableLayout(row[0], sql: row[1], statements, on: connection)
+        }
+    }
+
+    private init(_ name: String, sql: String, _ statements: [String: String], on connection: Connection)
+        throws(EngineError)
+    {
+        func list(_ pragma: String, of name: String) throws(EngineError) -> [[String]] {
+            try connection.texts(of: "PRAGMA main.\(pragma)(\(name.quoted()))")
+        }
+        (self.name, self.sql) = (name, sql)
+        self.columns = try list("table_xinfo", of: name).map {
+            Column(name: $0[1], isNotNull: $0[3] == "1", isGenerated: $0[6] != "0", keyPosition: Int($0[5]) ?? 0)
+        }
+        let indexes = try list("index_list", of: name).map { row throws(EngineError) in
+            Index(
+                name: row[1], isUnique: row[2] == "1", isPrimaryKey: row[3] == "pk",
+                parts: try list("index_xinfo", of: row[1]).filter { $0[5] == "1" }.map { ($0[2], $0[4]) },
+                sql: statements[row[1]])
+        }
+        self.indexes = indexes.filter(\.isPrimaryKey) + indexes.filter { !$0.isPrimaryKey }
+        let keys = Dictionary(grouping: try list("foreign_key_list", of: name)) { $0[0] }.sorted { $0.key < $1.key }
+        self.foreignKeys = keys.map { id, rows in
+            ForeignKey(
+                id: id, parent: rows[0][2], columns: rows.map { $0[3] },
+                parentColumns: rows.map { $0[4] }.filter { !$0.isEmpty })
+        }
+    }
+
+    var primaryKey: [String] {
+        self.columns.filter { $0.keyPosition > 0 }.sorted { $0.keyPosition < $1.keyPosition }.map(\.name)
+    }
+
+    /// An expression whose text is a condition that finds the row, such as `id = 7`.
+    var rowName: String {
+        guard !self.primaryKey.isEmpty else { return "'rowid = ' || _rowid_" }
+        return self.primaryKey.map { "\(($0 + " = ").quoted(with: "'")) || quote(\($0.quoted()))" }
+            .joined(separator: " || ' AND ' || ")
+    }
+}

@@ -1,0 +1,189 @@
+import Dqlite
+import DqliteRaft
+import DqliteTesting
+import NodeProcess
+import TestSupport
+import Testing
+
+@testable import DqliteNode
+
+/// The record decides what a name means that SQLite has too (rule 67). For a node, that is the same as a name which a
+/// newer SQLite has gained; `scripts/test-rollout` changes the library itself.
+@Suite(.timeLimit(.minutes(4))) struct ReplacedNameTests {
+    /// SQLite's own functions: a scalar one, one that the engine replaces, an operator, and an aggregate.
+    private static let calls = ["lower(a)", "trim(a)", "a LIKE 'b'", "total(a, 1)"]
+
+    /// With these, 'ab' and 'ac' are equal in each index, and with SQLite's own, they are not.
+    private static func functions(_ version: Int) -> [DqliteFunction] {
+        let first: @Sendable (String) -> String = { String($0.prefix(1)) + "\(version)" }
+        return ["lower", "trim"].map { DqliteFunction($0, version: version, isDeterministic: true, first) } + [
+            DqliteFunction("like", version: version, isDeterministic: true) { (_: String, text: String) in first(text)
+            },
+            DqliteFunction("total", version: version, isDeterministic: true) { (text: String, _: Int) in first(text) },
+        ]
+    }
+
+    private static func schema(_ call: String) -> String {
+        """
+        CREATE TABLE t (a); CREATE UNIQUE INDEX i ON t (\(call)); INSERT INTO t VALUES ('ab');
+        CREATE TABLE plain (a)
+        """
+    }
+
+    private func withNode(
+        version: Int?, _ change: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void = { _ in },
+        _ body: (DqliteTestCluster) async throws -> Void
+    ) async throws {
+        try await DqliteTestCluster.with(nodes: 1, configure: change) { cluster in
+            try await self.restart(cluster, version: version)
+            try await body(cluster)
+        }
+    }
+
+    private func restart(_ cluster: DqliteTestCluster, _ id: UInt64 = 1, version: Int?) async throws {
+        try await cluster.restart(id, version: nil) { $0.functions = version.map(Self.functions) ?? [] }
+    }
+
+    private func failure(_ cluster: DqliteTestCluster, _ sql: String, in name: String = "test") async throws -> String {
+        try await cluster.withClient(of: name) { try await $0.failure(of: sql) }
+    }
+
+    @Test(arguments: calls) func recordedNameNeverMeansTheFunctionOfSQLite(_ call: String) async throws {
+        try await self.withNode(version: 1) { cluster in
+            #expect(try await self.failure(cluster, Self.schema(call)) == "")
+            for version in [nil, 2] {
+                try await self.restart(cluster, version: version)
+                for sql in ["INSERT INTO t VALUES ('ac')", "SELECT \(call) FROM plain", "DELETE FROM t WHERE a > ''"] {
+                    let failure = try await self.failure(cluster, sql)
+                    #expect(failure.contains("; the database depends on version 1 of the function"), "\(failure)")
+                }
+                #expect(try await self.failure(cluster, "INSERT INTO plain SELECT a FROM t; DELETE FROM plain") == "")
+                try await withTemporaryDirectoryAsync {
+                    try await cluster.node(1)?.backup(database: "test", to: $0 + "/c")
+                }
+            }
+            try await self.restart(cluster, version: 1)
+            #expect(try await self.failure(cluster, "INSERT INTO t VALUES ('ac')").hasPrefix("UNIQUE"))
+            #expect(try await cluster.withClient { try await $0.texts("PRAGMA integrity_check") } == ["ok"])
+        }
+    }
+
+    @Test(arguments: calls.dropLast()) func functionOfSQLiteChangesOnlyWithReindex(_ call: String) async throws {
+        try await self.withNode(version: nil) { cluster in
+            #expect(try await self.failure(cluster, Self.schema(call)) == "")
+            #expect(
+                try await self.failure(cluster, "CREATE TABLE t (a); CREATE VIEW v AS SELECT \(call) FROM t", in: "v")
+                    == "")
+            try await self.restart(cluster, version: 1)
+            for (name, sql) in [("test", "INSERT INTO t VALUES ('b')"), ("v", "SELECT * FROM v")] {
+                let failure = try await self.failure(cluster, sql, in: name)
+                #expect(failure.contains("depends on SQLite's own function"), "\(failure)")
+                #expect(try await self.failure(cluster, "REINDEX; " + sql, in: name) == "")
+            }
+            #expect(try await self.failure(cluster, "INSERT INTO t VALUES ('ac')").hasPrefix("UNIQUE"))
+            try await self.restart(cluster, version: nil)
+            #expect(try await self.failure(cluster, "SELECT * FROM v", in: "v").contains("depends on version 1"))
+        }
+    }
+
+    /// The index also calls the overload with two arguments, which remains SQLite's.
+    @Test func otherOverloadsSurviveNewVersion() async throws {
+        try await self.withNode(version: 1) { cluster in
+            #expect(try await self.failure(cluster, Self.schema("trim(trim(a, 'x'))")) == "")
+            try await self.restart(cluster, version: 2)
+            try await cluster.withClient { client throws in
+                #expect(try await client.failure(of: "INSERT INTO t VALUES ('b')").contains("depends on version 1"))
+                #expect(try await client.failure(of: "REINDEX") == "")
+                #expect(try await client.failure(of: "INSERT INTO t VALUES ('xac')").hasPrefix("UNIQUE"))
+                #expect(try await client.texts("SELECT trim('xay', 'x') || trim('ab')") == ["aya2"])
+            }
+        }
+    }
+
+    @Test func nameReturnsToSQLiteWithItsLastUse() async throws {
+        try await self.withNode(version: 1) { cluster in
+            #expect(try await self.failure(cluster, Self.schema("lower(a)")) == "")
+            try await self.restart(cluster, version: nil)
+            try await cluster.withClient { client in
+                await #expect(throws: DqliteError.self) { try await client.texts("SELECT lower('AB')") }
+                try await client.withConnection { connection in
+                    try await connection.execute("DROP INDEX i")
+                    #expect(try await connection.failure(of: "CREATE INDEX i ON t (lower(a))") == "")
+                }
+                #expect(try await client.texts("SELECT lower('AB')") == ["ab"])
+            }
+        }
+    }
+
+    @Test func followerWithoutTheFunctionPassesOnItsReads() async throws {
+        try await DqliteTestCluster.withDatabases { cluster in
+            try await self.restart(cluster, 1, version: 1)
+            try await cluster.makeLeader(1)
+            let database = try cluster.database(2).reading(.local(maximumLag: .zero))
+            for _ in 0..<3 { #expect(try await database.texts("SELECT lower('AB')") == ["ab"]) }
+            #expect(try await database.failure(of: Self.schema("lower(a)")) == "")
+            try await cluster.waitUntilEqual()
+            for _ in 0..<3 { #expect(try await database.texts("SELECT lower('AB')") == ["A1"]) }
+        }
+    }
+
+    /// A node of an older release would use SQLite's function.
+    @Test func clusterOfVersion4KeepsTheNamesOfSQLite() async throws {
+        try await self.withNode(version: 1, { $0.newestVersion = ClusterVersion(rawValue: 4) }) { cluster throws in
+            #expect(try await self.failure(cluster, Self.schema("lower(a)")).contains("raise the version"))
+        }
+    }
+
+    @Test(arguments: ["lower(a)", "total(a, 1)"], [1, nil])
+    func backupOfCommandLineIsImportedWithoutTheFunction(_ call: String, _ later: Int?) async throws {
+        try await withTemporaryDirectoryAsync { folder in
+            try await self.withNode(version: 1) { cluster in
+                #expect(try await self.failure(cluster, Self.schema(call)) == "")
+                let members = cluster.addresses[0].description
+                let result = try await Tool.run(["backup", "--members", members, "test", folder + "/copy.db"])
+                #expect(result.status == 0 && result.errors.contains("some indexes do not match"), "\(result)")
+            }
+            let result = try await Tool.run(["import", "--data-dir", folder + "/data", "test", folder + "/copy.db"])
+            #expect(result.status == 0 && result.errors.contains("was imported without the function"), "\(result)")
+            try await self.withNode(version: later, { $0.dataDirectory = folder + "/data" }) { cluster in
+                let insert = "INSERT INTO t VALUES ('ac')"
+                #expect(try await self.failure(cluster, insert).contains("run REINDEX"))
+                // SQLite's own function cannot take two arguments.
+                let isPossible = later != nil || call == "lower(a)"
+                #expect(try await self.failure(cluster, "REINDEX").isEmpty == isPossible)
+                let failure = try await self.failure(cluster, insert)
+                #expect(later != nil ? failure.hasPrefix("UNIQUE") : failure.isEmpty == isPossible, "\(failure)")
+            }
+        }
+    }
+
+    @Test func salvageSavesRowsWithoutTheFunction() async throws {
+        try await withTemporaryDirectoryAsync { folder in
+            let node = StoppedNode(path: folder)
+            try await self.withNode(version: 1) { cluster in
+                let more = "; CREATE TABLE c (a CHECK (total(a, 1) = 'x1')); INSERT INTO c VALUES ('xy')"
+                #expect(try await self.failure(cluster, Self.schema("lower(a)") + more) == "")
+                try await cluster.node(1)?.backup(database: "test", to: node.oracle)
+            }
+            var configuration = DqliteNodeConfiguration(
+                address: .hostname("127.0.0.1", port: 0), dataDirectory: node.directory)
+            configuration.functions = Self.functions(1)
+            try await DqliteNode(configuration: configuration, logger: DqliteTestCluster.quiet)
+                .importDatabase("test", from: node.oracle)
+            let index = "PRAGMA writable_schema = ON; SELECT rootpage FROM sqlite_schema WHERE name = 'i'"
+            try node.flip(page: try #require(Int(PlainDefinitions(path: node.oracle).run(index).rows[0])))
+            let (file, report, _) = try node.salvage()
+            #expect(
+                try PlainSQLite.rows(in: file, "SELECT a FROM t UNION SELECT a FROM c") == ["ab", "xy"], "\(report)")
+            #expect(report.contains(#"index "i" is left out"#), "\(report)")
+        }
+    }
+
+    @Test func schemaThatIsNotTrustedCallsSwiftFunctions() async throws {
+        try await SampleDefinitions.withNode { cluster throws in
+            let sql = "PRAGMA trusted_schema = OFF; \(SampleDefinitions.schema); SELECT * FROM plain"
+            #expect(
+                try await cluster.withClient { try await $0.withConnection { try await $0.failure(of: sql) } } == "")
+        }
+    }
+}
