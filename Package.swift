@@ -77,6 +77,11 @@ let package = Package(
         // Types that the client and the node share.
         .target(name: "DqliteMembership", swiftSettings: settings),
 
+        // The escaping of users' text in the log.
+        .target(
+            name: "DqliteLogging", dependencies: [.product(name: "Logging", package: "swift-log")],
+            swiftSettings: settings),
+
         // Host names and outgoing connections.
         .target(
             name: "DqliteTransport",
@@ -125,8 +130,8 @@ let package = Package(
         .target(
             name: "DqliteNode",
             dependencies: [
-                "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
-                "DqliteThreads", "DqliteTransport", "DqliteValues", "DqliteWire",
+                "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteLogging", "DqliteMembership", "DqliteProtocol",
+                "DqliteRaft", "DqliteThreads", "DqliteTransport", "DqliteValues", "DqliteWire",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "AsyncHTTPClient", package: "async-http-client", condition: withS3),
                 .product(name: "Crypto", package: "swift-crypto", condition: withS3),
@@ -156,7 +161,7 @@ let package = Package(
         .target(
             name: "Dqlite",
             dependencies: [
-                "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol",
+                "DqliteClient", "DqliteEngine", "DqliteLogging", "DqliteNode", "DqliteProtocol",
                 .product(name: "Logging", package: "swift-log"), .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
@@ -183,7 +188,8 @@ let package = Package(
         .target(
             name: "DqliteClient",
             dependencies: [
-                "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteSQL", "DqliteTransport", "DqliteValues",
+                "DqliteFraming", "DqliteLogging", "DqliteMembership", "DqliteProtocol", "DqliteSQL", "DqliteTransport",
+                "DqliteValues",
                 "DqliteWire",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Logging", package: "swift-log"),

@@ -8,6 +8,7 @@ import Testing
         "DqliteWire": [],
         "DqliteProtocol": ["DqliteWire"],
         "DqliteFraming": ["DqliteProtocol", "DqliteWire", "NIOCore"],
+        "DqliteLogging": ["Logging"],
         "DqliteMembership": [],
         "DqliteRaft": [],
         "DqliteSQL": [],
@@ -26,18 +27,18 @@ import Testing
         "DqliteNode": [
             "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
             "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOHTTP1", "NIOPosix",
-            "ServiceLifecycle", "AsyncHTTPClient", "Crypto", "NIOSSL", "DqliteValues",
+            "ServiceLifecycle", "AsyncHTTPClient", "Crypto", "NIOSSL", "DqliteValues", "DqliteLogging",
         ],
         "DqliteValues": ["DqliteProtocol", "DqliteWire", "Foundation", "FoundationEssentials", "NIOCore"],
         "DqliteClient": [
             "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteValues", "DqliteWire",
             "Foundation", "FoundationEssentials", "CoreMetrics", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
-            "Tracing", "DqliteSQL",
+            "Tracing", "DqliteSQL", "DqliteLogging",
         ],
         "DqliteServerStores": ["CSQLite", "DqliteClient", "Foundation", "NIOPosix", "Yams"],
         "Dqlite": [
             "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol", "Foundation", "FoundationEssentials",
-            "Logging", "NIOCore", "ServiceLifecycle",
+            "DqliteLogging", "Logging", "NIOCore", "ServiceLifecycle",
         ],
         "DqliteTesting": [
             "Dqlite", "DqliteClient", "DqliteNode", "Foundation", "FoundationEssentials", "Logging", "NIOCore",

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteLogging
 import DqliteProtocol
 import Logging
 import NIOCore
@@ -40,7 +41,7 @@ final class SessionLog: Sendable {
     /// Logs the result of a request to delete a database, unless that has certainly changed nothing.
     func deleted(_ database: String, by client: SessionClient, _ result: Result<Void, EngineError>) {
         var metadata = client.metadata(as: "client")
-        metadata["dqlite.database"] = "\(database.replacingControls(with: "?"))"
+        metadata["dqlite.database"] = "\(database)"
         switch result {
         case .success: self.log(.deleted, .notice, "Deleted a database", about: database) { metadata }
         case .failure(let error) where error.outcome == .unknown:
@@ -67,13 +68,8 @@ extension SessionClient {
     /// The client as the metadata of a log line, whose keys begin with `role`.
     func metadata(as role: String) -> Logger.Metadata {
         var metadata: Logger.Metadata = [role + ".address": "\(self.address.isEmpty ? "local" : self.address)"]
-        if !self.name.isEmpty { metadata[role + ".name"] = Self.quoted(self.name) }
+        if !self.name.isEmpty { metadata[role + ".name"] = .stringConvertible(LogText(self.name)) }
         return metadata
-    }
-
-    /// Returns a client's text in a form that can neither end the line nor pass for other metadata.
-    fileprivate static func quoted(_ text: String) -> Logger.MetadataValue {
-        .string(text.replacingControls(with: " ").debugDescription)
     }
 }
 
@@ -83,8 +79,8 @@ extension SessionReport {
     fileprivate var metadata: Logger.Metadata {
         var metadata = self.client.metadata(as: "client")
         metadata["dqlite.session"] = "\(self.id)"
-        metadata["dqlite.database"] = "\(self.database.replacingControls(with: "?"))"
-        metadata["dqlite.statement"] = SessionClient.quoted(self.statement)
+        metadata["dqlite.database"] = "\(self.database)"
+        metadata["dqlite.statement"] = .stringConvertible(LogText(self.statement))
         // A session is neither running nor idle while it rolls back.
         if self.running || self.stateAgeMilliseconds > 0 {
             metadata[self.running ? "dqlite.running" : "dqlite.idle"] = Self.time(self.stateAgeMilliseconds)

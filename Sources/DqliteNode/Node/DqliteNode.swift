@@ -1,5 +1,6 @@
 import DqliteEngine
 import DqliteLog
+import DqliteLogging
 @_exported public import DqliteMembership
 import DqliteProtocol
 import DqliteRaft
@@ -54,7 +55,7 @@ public final class DqliteNode: Service {
         fitting.security = NodeSecurity(fitting)
         fitting.definitions = LoadedDefinitions(fitting)
         self.configuration = fitting
-        self.logger = logger
+        self.logger = logger.escaping
     }
 
     /// Waits until the node is ready, and returns the address on which it listens. If the configured port is zero, the

@@ -25,7 +25,7 @@ extension Caller {
         context.writeDenial = self.reason(.write, for: database)
     }
 
-    /// Removes the databases that the caller may not read from a response.
+    /// Removes the databases that the caller may not read from a response, and all free text, which can name them.
     func restricted(_ response: Response.AnyBody) -> Response.AnyBody {
         guard self.client != nil else { return response }
         switch response {
@@ -34,6 +34,7 @@ extension Caller {
             return .listDatabases(list)
         case .status(var status):
             status.report.databases.removeAll { self.right(forFile: $0.name) < .read }
+            if self.right(for: nil) < .administer { status.report.hideFreeText() }
             return .status(status)
         default: return response
         }
@@ -60,5 +61,19 @@ extension Caller {
         let reason = self.reason(needed, for: database)
         self.node.denials.log(.denied, now: self.eventLoop.now, metadata: ["error": "\(reason)"])
         return .rejected(FailureCode.notAuthorized, reason)
+    }
+}
+
+extension NodeReport {
+    /// Keeps only the fact that there is a problem.
+    fileprivate mutating func hideFreeText() {
+        func hide(_ text: inout String) { if !text.isEmpty { text = "only an administrator may see the reason" } }
+        hide(&self.problem)
+        hide(&self.backupError)
+        hide(&self.securityWarning)
+        for position in self.members.indices { hide(&self.members[position].connectionError) }
+        guard var backup = self.continuousBackup else { return }
+        hide(&backup.error)
+        self.continuousBackup = backup
     }
 }

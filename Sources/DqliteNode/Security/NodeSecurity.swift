@@ -167,7 +167,8 @@ final class NodeSecurity: Sendable, CustomReflectable {
                 let unknown = permissions.names(matchingNoneOf: names).joined(separator: ", ")
                 if !unknown.isEmpty {
                     logger.warning(
-                        "The permissions name databases that do not exist yet", metadata: ["names": "\(unknown)"])
+                        "The permissions name databases that do not exist yet",
+                        metadata: ["names": "none matches \(unknown)"])
                 }
             }
             if let text = self.expiryWarning, text != warned?.text || warned?.time ?? .now < .now - Self.warningInterval

@@ -131,7 +131,7 @@ struct Permissions: Equatable, Sendable {
             let words = grants.map {
                 $0.right == .administer ? "administer" : "\($0.right == .write ? "write" : "read") \($0.pattern)"
             }
-            return (String(decoding: client, as: UTF8.self).debugDescription, words.joined(separator: ", "))
+            return (String(decoding: client, as: UTF8.self), words.joined(separator: ", "))
         }
     }
 

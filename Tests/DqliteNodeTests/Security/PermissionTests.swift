@@ -201,6 +201,17 @@
                 let cluster = DqliteCluster(
                     members: [node.running.address], configuration: configuration, logger: SecureNode.quiet)
                 #expect(try await cluster.status().databases.map(\.name) == ["shop"])
+
+                // This warning quotes the line, as the reasons for failed backups and for damage name their databases.
+                try "writer wirte other".write(toFile: node.folder + "/permissions", atomically: true, encoding: .utf8)
+                node.running.node.backupFailure.withLock { $0 = ("cannot save other", .now) }
+                try await node.log.wait(for: "permissions:1: expected CLIENT")
+                let status = "\(try await cluster.status())"
+                #expect(!status.contains(" other") && status.contains("only an administrator"), "\(status)")
+                configuration.tls = try node.authority.issue("administrator")
+                let whole = DqliteCluster(
+                    members: [node.running.address], configuration: configuration, logger: SecureNode.quiet)
+                #expect("\(try await whole.status())".contains("cannot save other"))
             }
         }
 
@@ -238,7 +249,7 @@
                     .write(toFile: node.folder + "/permissions", atomically: true, encoding: .utf8)
                 try await node.log.wait(for: #""sans", "secret", "tenant-"*"#)
                 let logged = node.log.events.withLock { $0.flatMap { $0.metadata.values.map { "\($0)" } } }
-                #expect(logged.contains(#""sans", "secret", "tenant-"*"#))
+                #expect(logged.contains(#"none matches "sans", "secret", "tenant-"*"#))
                 #expect(logged.contains(#"write "shop", write "sans", write "secret""#))
             }
         }

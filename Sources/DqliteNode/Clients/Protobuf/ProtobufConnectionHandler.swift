@@ -464,7 +464,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         }
         let databases = Set(self.silence.sessions.compactMap { self.sessions?[.session($0)]?.session.database })
         var metadata = self.identity.metadata(as: "client")
-        metadata["dqlite.database"] = "\(databases.sorted().joined(separator: ",").replacingControls(with: "?"))"
+        metadata["dqlite.database"] = "\(databases.sorted().joined(separator: ","))"
         self.logger.warning("Rolled back the transactions of a client that has stopped responding", metadata: metadata)
         self.abandon()
         context.close(promise: nil)
