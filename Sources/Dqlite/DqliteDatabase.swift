@@ -1,4 +1,5 @@
 @_exported public import DqliteClient
+import DqliteLogging
 @_exported public import DqliteNode
 public import Logging
 public import ServiceLifecycle
@@ -44,7 +45,7 @@ public final class DqliteDatabase: Service {
         _ name: String, configuration: DqliteConfiguration = DqliteConfiguration(),
         migrations: DqliteMigrations = DqliteMigrations([]), logger: Logger = Logger(label: "dqlite")
     ) {
-        var logger = logger
+        var logger = logger.escaping
         if let level = configuration.settings?.logLevel { logger.logLevel = level }
         let node = DqliteNode(configuration: configuration.node, logger: logger)
         let members = [configuration.node.advertisedAddress ?? configuration.node.address] + configuration.node.seeds
@@ -53,7 +54,7 @@ public final class DqliteDatabase: Service {
         client.connection.dial = client.connection.dial ?? configuration.node.dial
         client.connection.tls = client.connection.tls ?? configuration.node.outgoingTLS
         let newest = node.newestIndex
-        self.client = DqliteClient(configuration: client, logger: logger) {
+        self.client = DqliteClient(configuration: client, logger: logger, definitions: NodeDefinitions(node: node)) {
             newest.value
         } localNode: { [weak node] address, limits, eventLoop in
             guard let caller = node?.makeCaller(on: eventLoop), caller.address == address.description else {
@@ -255,6 +256,9 @@ public final class DqliteDatabase: Service {
         // If the node fails, `run()` reports its error.
         guard let address = try? await self.node.waitUntilReady() else { return }
         let own = self.node.runningAddress ?? address
+        for problem in self.node.disagreements(with: self.migrations.declarations) {
+            self.logger.warning("A declaration disagrees with the program", metadata: ["error": "\(problem)"])
+        }
         // A node that is being repaired does not know the leader yet.
         if self.runsNode { self.client.setMembers(own: own, others: self.node.formerAddresses) }
         async let running: Void = self.runClientUntilShutdown()
@@ -298,6 +302,7 @@ public final class DqliteDatabase: Service {
                     try? await Task.sleep(for: .seconds(5))
                     continue
                 }
+                if self.client.awaitsDefinition(error) { continue }
                 // Without a majority, the call times out. Try again, because the other nodes may start much later.
                 guard error.code == .noLeader || error.code == .deadlineExceeded || error.isTemporary else {
                     throw error

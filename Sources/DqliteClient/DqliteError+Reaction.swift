@@ -31,6 +31,8 @@ extension DqliteError {
         // A node returns this code if it is shutting down, or if it has closed the session.
         case _ where rejection == FailureCode.abort: return .findLeader
         case _ where rejection == FailureCode.full && (caller == .work || caller == .callOfWork): return .waitForSpace
+        case .sqlite where self.server?.awaitsDefinition == true && (caller == .work || caller == .callOfWork):
+            return .retry
         default: break
         }
         // A leader rolls back open transactions when it transfers its leadership.

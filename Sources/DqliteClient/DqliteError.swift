@@ -91,6 +91,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         public var extendedResultCode: UInt64
         /// The node's message.
         public var message: String
+        /// Whether the database needs a definition that the node cannot use yet.
+        var awaitsDefinition = false
 
         public init(extendedResultCode: UInt64, message: String) {
             self.extendedResultCode = extendedResultCode

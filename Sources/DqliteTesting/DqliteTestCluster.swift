@@ -31,14 +31,16 @@ public final class DqliteTestCluster: Sendable {
         var killed: [UInt64: Task<Void, any Error>] = [:]
         /// The last database of each node, which may have stopped.
         var databases: [UInt64: DqliteDatabase] = [:]
+        /// The programs in the order of their deployment, or none if the nodes run by themselves.
+        var programs: [TestProgram] = []
+        /// The program of each node that has started. A new node gets the last one.
+        var deployed: [UInt64: TestProgram] = [:]
     }
 
     private let state = Mutex(State())
     private let directory: String
     private let network = ClusterNetwork()
     private let configure: @Sendable (inout DqliteNodeConfiguration) -> Void
-    /// The program that runs with each node, or `nil` if the nodes run by themselves.
-    private let program: TestProgram?
     private let logger: Logger
 
     private init(
@@ -46,9 +48,9 @@ public final class DqliteTestCluster: Sendable {
         configure: @escaping @Sendable (inout DqliteNodeConfiguration) -> Void, logger: Logger
     ) {
         self.directory = directory
-        self.program = program
         self.configure = configure
         self.logger = logger
+        self.state.withLock { $0.programs = program.map { [$0] } ?? [] }
     }
 
     /// Starts a cluster, runs the body, and stops the cluster.
@@ -90,7 +92,7 @@ public final class DqliteTestCluster: Sendable {
         for id in cluster.ids { await cluster.stop(id) }
         for task in cluster.state.withLock({ Array($0.killed.values) }) { _ = await task.result }
         try? FileManager.default.removeItem(atPath: directory)
-        if let failure = program?.failure { throw failure }
+        if let failure = cluster.failure { throw failure }
         return try result.get()
     }
 
@@ -167,10 +169,62 @@ public final class DqliteTestCluster: Sendable {
     /// - Throws: An error if the node is not running, or if the cluster was started without databases.
     public func database(_ id: UInt64) throws -> DqliteDatabase {
         if let database = self.state.withLock({ $0.nodes[id] == nil ? nil : $0.databases[id] }) { return database }
+        try self.checkHasDatabases()
+        throw DqliteError(.invalidConfiguration, reason: "node \(id) is not running")
+    }
+
+    private func checkHasDatabases() throws {
+        guard self.state.withLock({ $0.programs.isEmpty }) else { return }
         throw DqliteError(
-            .invalidConfiguration,
-            reason: self.program == nil
-                ? "the nodes have no databases; start the cluster with withDatabases" : "node \(id) is not running")
+            .invalidConfiguration, reason: "the nodes have no databases; start the cluster with withDatabases")
+    }
+
+    /// The first error of the work of any release.
+    private var failure: (any Error)? { self.state.withLock { $0.programs.lazy.compactMap(\.failure).first } }
+
+    /// Deploys another release of the program to a cluster with databases. One node after another stops gracefully,
+    /// starts with the release, and gets ready, while the others go on. Later restarts keep the release.
+    ///
+    /// ```swift
+    /// try await cluster.deploy(migrations: Migrations.all, configure: addFunctions, running: sendMails)
+    /// ```
+    /// - Parameters:
+    ///   - ids: The nodes in the order of the deployment. The default is all running nodes.
+    ///   - migrations: All migrations of the release.
+    ///   - configure: Changes the configuration of each database, instead of the closure of the earlier release.
+    ///   - work: Runs beside each database, instead of the earlier work.
+    /// - Throws: The first error of any release's work, or that of a node that cannot start, or of a migration.
+    public func deploy(
+        to ids: [UInt64]? = nil, migrations: DqliteMigrations = DqliteMigrations([]),
+        configure: @escaping @Sendable (inout DqliteConfiguration) -> Void = { _ in },
+        running work: @escaping @Sendable (DqliteDatabase) async throws -> Void = { _ in }
+    ) async throws {
+        try self.checkHasDatabases()
+        let program = TestProgram(migrations: migrations, configure: configure, work: work)
+        self.state.withLock { $0.programs.append(program) }
+        for id in ids ?? self.ids {
+            await self.stop(id)
+            self.state.withLock { $0.deployed[id] = program }
+            do {
+                try await self.start(id)
+                try await self.database(id).waitUntilReady()
+            } catch {
+                throw self.failure ?? error
+            }
+            if let failure = self.failure { throw failure }
+        }
+    }
+
+    /// Throws an error if a declaration in `queries.conf` disagrees with the definitions of a running node.
+    ///
+    /// - Parameter migrations: The generated `Migrations.all`, which contains the declarations.
+    public func verifyDeclarations(of migrations: DqliteMigrations) throws {
+        for id in self.ids {
+            guard let problems = self.node(id)?.disagreements(with: migrations.declarations), !problems.isEmpty else {
+                continue
+            }
+            throw DqliteError(.invalidConfiguration, reason: problems.joined(separator: "; "))
+        }
     }
 
     /// The IDs of the running nodes.
@@ -201,7 +255,11 @@ public final class DqliteTestCluster: Sendable {
         configuration.dial = { [network] in network.dial(from: id, to: $0, on: $1) }
         configuration.acceptedChannelInitializer = { [network] in try network.accept($0, by: id) }
         self.configure(&configuration)
-        let copy = self.program?.makeCopy(on: configuration, change: change, logger: self.logger)
+        let program = self.state.withLock { state in
+            state.deployed[id] = state.deployed[id] ?? state.programs.last
+            return state.deployed[id]
+        }
+        let copy = program?.makeCopy(on: configuration, change: change, logger: self.logger)
         if copy == nil { change(&configuration) }
         let node = copy?.database.node ?? DqliteNode(configuration: configuration, logger: self.logger)
         let group = copy?.group ?? ServiceGroup(services: [node], logger: self.logger)
@@ -296,7 +354,7 @@ public final class DqliteTestCluster: Sendable {
 
     /// Waits a moment. Throws the error of failed work, because its node has stopped and would be awaited forever.
     private func pause() async throws {
-        if let failure = self.program?.failure { throw failure }
+        if let failure = self.failure { throw failure }
         try await Task.sleep(for: .milliseconds(5))
     }
 }

@@ -3,6 +3,7 @@ import DqliteTesting
 import Foundation
 import ServiceLifecycle
 import Synchronization
+import TestSupport
 import Testing
 
 /// Tests `whileLeading`, and the calls of other copies, through temporary errors and planned changes of the leader.

@@ -1,6 +1,7 @@
 import Dqlite
 import DqliteTesting
 import Synchronization
+import TestSupport
 
 /// The outbox of docs/background.md, and a record of what it has sent.
 final class Outbox: Sendable {
@@ -61,9 +62,4 @@ extension DqliteQueryable {
             try await self.value("SELECT count(*) FROM outbox", as: Int.self, options: .patient) == 0
         }
     }
-}
-
-/// Waits until a condition holds. The time limit of the test ends the wait.
-func eventually(_ condition: () async throws -> Bool) async throws {
-    while try await !condition() { try await Task.sleep(for: .milliseconds(5)) }
 }

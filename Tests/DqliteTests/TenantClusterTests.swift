@@ -2,6 +2,7 @@ import CoreMetrics
 import Dqlite
 import DqliteTesting
 import MetricsTestKit
+import TestSupport
 import TestTraits
 import Testing
 

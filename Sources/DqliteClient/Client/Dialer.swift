@@ -1,3 +1,4 @@
+import DqliteLogging
 package import DqliteMembership
 import DqliteProtocol
 import Logging
@@ -15,6 +16,8 @@ struct Dialer: Sendable {
     let telemetry = Telemetry()
     let floor: ReadFloor
     private let localNode: LocalDial?
+    /// The definitions of the node in this process, or `nil` if there is no such node.
+    var ownDefinitions: (any OwnDefinitions)?
     /// Replaces TCP in tests.
     private let open: Open?
     /// The database that the client opens to recognize the leader at any address, or `nil` if it does not try that.
@@ -33,7 +36,7 @@ struct Dialer: Sendable {
         self.configuration = configuration.connectionConfiguration
         self.maximumIdleConnections = configuration.maximumIdleConnections
         self.eventLoopGroup = eventLoopGroup
-        self.logger = logger
+        self.logger = logger.escaping
     }
 
     /// Whether a node may run in this process.

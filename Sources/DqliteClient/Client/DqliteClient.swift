@@ -1,3 +1,4 @@
+import DqliteLogging
 @_exported public import DqliteMembership
 @_exported public import DqliteValues
 public import Logging
@@ -71,14 +72,14 @@ public final class DqliteClient: DqliteQueryable {
     ///
     /// - Parameter localIndex: Returns the newest entry that a request can have seen on that node.
     package convenience init(
-        configuration: DqliteClientConfiguration, logger: Logger, localIndex: @escaping @Sendable () -> UInt64 = { 0 },
-        localNode: @escaping LocalDial
+        configuration: DqliteClientConfiguration, logger: Logger, definitions: (any OwnDefinitions)? = nil,
+        localIndex: @escaping @Sendable () -> UInt64 = { 0 }, localNode: @escaping LocalDial
     ) {
-        self.init(
-            configuration: configuration,
-            dialer: Dialer(
-                configuration, eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger,
-                localNode: localNode, floor: ReadFloor(localIndex: localIndex)), logger: logger)
+        var dialer = Dialer(
+            configuration, eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger, localNode: localNode,
+            floor: ReadFloor(localIndex: localIndex))
+        dialer.ownDefinitions = definitions
+        self.init(configuration: configuration, dialer: dialer, logger: logger)
     }
 
     /// Sets the address of the node in this process, and further ones at which the client first looks for the leader.
@@ -101,7 +102,7 @@ public final class DqliteClient: DqliteQueryable {
         let configured = configuration.connection.readConsistency
         self.readConsistency = readConsistency ?? (configured?.tokenIndex == nil ? nil : configured)
         self.store = store
-        self.logger = logger
+        self.logger = main?.logger ?? logger.escaping
         self.mainDatabase = main.map { $0.mainDatabase ?? $0.configuration.database }
         let isOther = self.mainDatabase?.hasSameBytes(as: configuration.database) == false
         self.namedDatabase = isOther ? configuration.database : ""

@@ -44,6 +44,8 @@ final class MemberConnection: Sendable {
     }
 
     let address: DqliteAddress
+    /// The member's versions of the definitions that are newer in this process, or `nil` if nobody has asked yet.
+    let olderDefinitions = Mutex<[String: UInt64]?>(nil)
     private let dialer: Dialer
     /// Session 0 with the protobuf encoding, or the first connection with the dqlite encoding.
     private let first: DqliteConnection

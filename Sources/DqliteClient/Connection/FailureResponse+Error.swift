@@ -24,10 +24,11 @@ extension DqliteError {
             let isInDoubt = code == .leadershipLost || isInputOutput || request.mayCommitPartially
             outcome = request.mayWrite && isInDoubt ? .unknown : .notCommitted
         }
+        var server = ServerInfo(extendedResultCode: failure.code, message: failure.message)
+        server.awaitsDefinition = failure.awaitsDefinition
         self.init(
             code, outcome: outcome, reason: failure.isSafeToLog ? failure.message : nil, message: failure.message,
-            server: ServerInfo(extendedResultCode: failure.code, message: failure.message),
-            leaderHint: DqliteAddress(failure.leaderAddress))
+            server: server, leaderHint: DqliteAddress(failure.leaderAddress))
         if let end = failure.end { self = self.with(end: end) }
         if failure.unknownRequest { self = self.with(cause: .unknownRequest) }
         if failure.failedStatement > 0 { self = self.with(failedStatement: Int(clamping: failure.failedStatement - 1)) }

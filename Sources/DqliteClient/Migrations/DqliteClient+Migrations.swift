@@ -13,6 +13,9 @@ extension DqliteClient {
     /// Foreign keys are not enforced while a migration runs, so that it can rebuild a table without deleting the rows
     /// that refer to it. Instead, the migration fails if any foreign key is violated at its end.
     ///
+    /// If the leader cannot use a function or a collation yet, this waits. The copy of a program that has newer ones
+    /// than the leader takes the leadership first.
+    ///
     /// A database may have more migrations than the program, because a newer version of the program has added them.
     /// For a database that another tool has migrated, see ``DqliteMigrations/assumingApplied(through:)``.
     ///
@@ -67,12 +70,24 @@ extension DqliteClient {
     private func runNextStep(
         of plan: MigrationPlan, _ attempts: inout Attempts, _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
-        progress.wait()
-        return try await self.retryInSession(&attempts) {
+        var isWaiting = false
+        while true {
+            progress.wait()
+            await self.leadWithNewerDefinitions(until: attempts.deadline)
+            do throws(DqliteError) { return try await self.runNextStepOnLeader(of: plan, &attempts, progress) } catch {
+                guard self.awaitsDefinition(error), await attempts.pause(), !Task.isCancelled else { throw error }
+                await self.waitForDefinition(after: error, isFirst: !exchange(&isWaiting, with: true))
+            }
+        }
+    }
+
+    private func runNextStepOnLeader(
+        of plan: MigrationPlan, _ attempts: inout Attempts, _ progress: MigrationProgress
+    ) async throws(DqliteError) -> MigrationPlan.Step? {
+        try await self.retryInSession(&attempts) {
             (session, attempts) async throws(DqliteError) -> MigrationPlan.Step?? in
             do throws(DqliteError) {
-                let step = try await self.runNextStep(
-                    of: plan, on: session.connection, until: attempts.deadline, progress)
+                let step = try await self.runNextStep(of: plan, in: session, until: attempts.deadline, progress)
                 await session.connection.close()
                 return .some(step)
             } catch {
@@ -87,9 +102,10 @@ extension DqliteClient {
     }
 
     private func runNextStep(
-        of plan: MigrationPlan, on connection: DqliteConnection, until deadline: NIODeadline,
+        of plan: MigrationPlan, in session: MemberConnection.Lease, until deadline: NIODeadline,
         _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
+        let connection = session.connection
         // SQLite ignores this PRAGMA inside a transaction. The setting lasts until the session ends.
         try await connection.execute("PRAGMA foreign_keys = OFF")
         do {
@@ -100,6 +116,7 @@ extension DqliteClient {
                 for migration in step.migrations {
                     progress.begin(migration.name, "Applying a migration")
                     if step.kind != .record {
+                        try await self.checkCanReindex(migration, on: session.leader)
                         try await self.apply(migration, in: transaction, until: deadline)
                     }
                     try await history.record(migration, in: transaction)

@@ -80,6 +80,8 @@ public struct DqliteMigrations: Hashable, Sendable {
     public var migrations: [DqliteMigration]
     /// The schema after all migrations, for ``DqliteQueryable/verifySchema(_:options:file:line:)``.
     public var schema: DqliteSchema
+    /// The functions and collations of `queries.conf`.
+    package private(set) var declarations: [DqliteDeclaration] = []
     /// The name of the last migration that an imported database already has, or `nil` if there is no such database.
     private(set) var lastImported: String?
 
@@ -87,6 +89,14 @@ public struct DqliteMigrations: Hashable, Sendable {
     public init(_ migrations: [DqliteMigration], schema: DqliteSchema = DqliteSchema([])) {
         self.migrations = migrations
         self.schema = schema
+    }
+
+    /// Returns these migrations with the functions and collations that the typed queries expect. A `DqliteDatabase`
+    /// warns at its start if its definitions disagree with them.
+    public func declaring(_ declarations: [DqliteDeclaration]) -> DqliteMigrations {
+        var migrations = self
+        migrations.declarations += declarations
+        return migrations
     }
 
     /// Returns these migrations for a database that another tool has migrated, and that you have imported.

@@ -17,12 +17,20 @@ public final class DqliteSnapshot: DqliteQueryable {
     }
 
     private let session: DqliteConnection
+    private let interrupts: @Sendable (DqliteError) -> Bool
     private let options: DqliteCallOptions
     /// The summary so far, or `nil` after the closure has returned.
     private let summary = Mutex<Summary?>(Summary())
 
-    /// - Parameter options: The consistency of the snapshot, and the default timeout of its queries.
-    init(on session: DqliteConnection, options: DqliteCallOptions) { (self.session, self.options) = (session, options) }
+    /// - Parameters:
+    ///   - options: The consistency of the snapshot, and the default timeout of its queries.
+    ///   - interrupts: Returns whether an error voids the result, besides those of the member.
+    init(
+        on session: DqliteConnection, options: DqliteCallOptions,
+        interrupts: @escaping @Sendable (DqliteError) -> Bool = { _ in false }
+    ) {
+        (self.session, self.options, self.interrupts) = (session, options, interrupts)
+    }
 
     /// Rejects further queries.
     func end() -> Summary { self.summary.withLock { $0.take() } ?? Summary() }
@@ -49,7 +57,7 @@ public final class DqliteSnapshot: DqliteQueryable {
             for row in rows { row.hash(into: &hasher) }
             return DqliteRowSequence(columns: result.columns, rows: rows)
         } catch {
-            if error.reaction(of: .readOnMember) != .fail || error.code == .clientIsShutDown {
+            if error.reaction(of: .readOnMember) != .fail || error.code == .clientIsShutDown || self.interrupts(error) {
                 self.summary.withLock { $0?.interruption = error }
             }
             hasher.combine(error.message)

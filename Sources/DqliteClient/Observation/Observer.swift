@@ -75,16 +75,23 @@ final class Observer<Value> {
 
     private func nextResult(evenIfEqual: Bool) async throws -> (Value, DqliteSnapshot.Summary) {
         var (attempts, failures): (Attempts?, Int) = (nil, 0)
-        var wasCutOff = false
+        var (wasCutOff, isWaiting) = (false, false)
         while true {
             do {
                 try await self.awaitChange()
                 let (value, summary) = try await self.run(after: failures)
-                (attempts, failures, wasCutOff) = (nil, 0, false)
+                (attempts, failures, wasCutOff, isWaiting) = (nil, 0, false, false)
                 if evenIfEqual || summary.digest != self.digest { return (value, summary) }
             } catch let interruption as Interruption {
                 self.session.take()?.drop()
                 failures += 1
+                // Even the leader lacks the definition. A rollout takes longer than any timeout.
+                if interruption.reason.code == .sqlite, self.client.awaitsDefinition(interruption.reason) {
+                    await self.client.waitForDefinition(after: interruption.reason, isFirst: !isWaiting)
+                    try Task.checkCancellation()
+                    (attempts, isWaiting) = (nil, true)
+                    continue
+                }
                 if attempts == nil { attempts = try self.client.begin(self.observation.options, onlyReads: true) }
                 // One error from a node that has just returned does not explain the time before.
                 let isCutOff = exchange(&wasCutOff, with: interruption.isCutOff) || interruption.isCutOff
@@ -126,7 +133,8 @@ final class Observer<Value> {
         var options = DqliteCallOptions(
             timeout: self.observation.options.timeout, readConsistency: isNew ? .local(maximumLag: .zero) : .local)
         options.context.minimumIndex = self.client.dialer.floor.minimumIndex(isLocal: session.link.isLocal)
-        let (snapshot, start) = (DqliteSnapshot(on: session, options: options), self.client.now)
+        let snapshot = DqliteSnapshot(on: session, options: options) { [client] in client.awaitsDefinition($0) }
+        let start = self.client.now
         let result = await Result.of { try await self.observation.body(snapshot) }
         let summary = snapshot.end()
         try Task.checkCancellation()

@@ -28,6 +28,8 @@ package final class WorkerRun: Sendable {
     private static let writeTimeout = Duration.seconds(600)
     /// The pause before the closure runs again after a write has found no space. Each run may repeat a side effect.
     private static let pauseWithoutSpace = Duration.seconds(60)
+    /// The same after the leader has lacked a definition.
+    private static let pauseWithoutDefinition = Duration.seconds(5)
 
     private let client: DqliteClient
     private let leader: @Sendable () -> DqliteAddress?
@@ -87,7 +89,8 @@ package final class WorkerRun: Sendable {
                 self.client.logger.warning(
                     "The work on the leader has failed; running it again", metadata: ["error": "\(error)"])
                 let isFull = error.reaction(of: .work) == .waitForSpace
-                let pause = isFull ? Self.pauseWithoutSpace : backoff.next(using: &random)
+                var pause = isFull ? Self.pauseWithoutSpace : backoff.next(using: &random)
+                if self.client.awaitsDefinition(error) { pause = Self.pauseWithoutDefinition }
                 await self.client.board.eventLoop.wait(for: pause)
             }
         }
