@@ -41,14 +41,12 @@ public struct QueryGeneration: Sendable {
         }
         let order = MigrationOrder(migrations, journal: journal, &self.log)
         guard !self.log.hasErrors else { return }
-        let database = Database()
         let settings = Configuration(configuration, &self.log)
-        database.define(settings, &self.log)
-        var runner = MigrationRunner(database)
-        let hasSchema = runner.run(order.files, &self.log)
         // Without the schema, each statement would fail.
-        guard hasSchema, !self.log.hasErrors else { return }
+        guard let runner = self.migrate(order.files, settings, computingRows: true) else { return }
+        let database = runner.database
         self.migrations = runner.migrations
+        let declarations = DeclarationCode(settings, database)
         // This replaces functions that migrations may call.
         FunctionCall.declareVariadic(in: database)
         do throws(SQLError) {
@@ -60,13 +58,31 @@ public struct QueryGeneration: Sendable {
             let analyzer = try QueryAnalyzer(database: database, schema: schema, settings.defaults ?? .first, settings)
             self.generate(queries, settings, analyzer)
             var file = SwiftFile(source: "Migrations", settings, types: [])
-            MigrationCode(migrations: runner.migrations, schema: schema, enums: enums, access: settings.access)
-                .write(&file)
+            MigrationCode(
+                migrations: runner.migrations, schema: schema, enums: enums, declarations: declarations.expressions,
+                access: settings.access
+            ).write(&file)
             self.files.append(File(name: Self.outputName("Migrations"), text: file.text))
         } catch {
             self.log.error(migrations.last ?? SourceFile(path: "Migrations", bytes: []), 0, error.message)
         }
         if self.log.hasErrors { self.files = [] }
+    }
+
+    /// Applies the migrations to a new database, and returns `nil` after an error. If a row needs the application's
+    /// code, the mistakes before it are ruled out, and this begins again without rows.
+    private mutating func migrate(
+        _ files: [MigrationFile], _ settings: Configuration, computingRows: Bool
+    ) -> MigrationRunner? {
+        let database = Database()
+        var log = self.log
+        database.computesRows = computingRows
+        database.define(settings, &log)
+        var runner = MigrationRunner(database)
+        let hasSchema = runner.run(files, &log)
+        if computingRows, database.standInCalls > 0 { return self.migrate(files, settings, computingRows: false) }
+        (self.log, database.computesRows) = (log, false)
+        return hasSchema && !log.hasErrors ? runner : nil
     }
 
     private mutating func generate(_ files: [SourceFile], _ settings: Configuration, _ analyzer: QueryAnalyzer) {

@@ -25,7 +25,7 @@ import Testing
             migrations: [SourceFile(path: "0001_schema.sql", text: schema + migration)],
             queries: [SourceFile(path: "query.sql", text: "-- name: run :many\n-- scan: ok\n" + query)],
             configuration: SourceFile(path: "queries.conf", text: declarations + settings))
-        return (result.files.first?.text ?? "", result.diagnostics.map { "\($0)" }.joined())
+        return (result.files.map(\.text).joined(), result.diagnostics.map { "\($0)" }.joined())
     }
 
     @Test(arguments: [
@@ -89,12 +89,66 @@ import Testing
 
     @Test(arguments: [
         ("function: f(STRING) TEXT", "instead of \"STRING\""), ("function: f(TEXT)", "instead of \"\""),
-        ("function: f TEXT", "expected NAME("), ("function: lower(TEXT) TEXT", "a function of SQLite"),
+        ("function: f TEXT", "expected NAME("),
         ("extension: missing.so", "cannot load the extension ./missing.so"),
         ("extension: $NO_SUCH_EXTENSION", "set the variable NO_SUCH_EXTENSION"),
     ])
     func wrongDeclarationIsAnError(_ line: String, _ message: String) {
         let messages = self.generate("SELECT 1;", settings: line).messages
         #expect(messages.contains("queries.conf:7:") && messages.contains(message), "\(messages)")
+    }
+
+    @Test func declarationReplacesFunctionOfSQLite() {
+        let (code, messages) = self.generate(
+            "SELECT 1 AS one, lower(id) AS value FROM t;", settings: "function: lower(INTEGER) REAL")
+        #expect(messages == "" && code.contains(" value: Double\n"), "\(messages)\(code)")
+    }
+
+    @Test func migrationsCarryTheDeclarations() {
+        let code = self.generate("SELECT 1;").code
+        for line in [
+            #".function("fold", ["TEXT"], "TEXT", isInIndex: true),"#, #".function("token", [], "BLOB?"),"#,
+            #".function("regexp", ["TEXT", "TEXT"], "INTEGER"),"#, #".aggregate("product", ["REAL"], "REAL"),"#,
+            #".function("score", ["TEXT?", "REAL"], "INTEGER", isInIndex: true),"#, #".collation("caseless"),"#,
+        ] { #expect(code.contains(line)) }
+    }
+
+    @Test func migrationCanChangeRowsForNewVersion() {
+        let repair = #"PRAGMA defer_reindex; DELETE FROM t WHERE name = 'a' COLLATE "new caseless"; REINDEX;"#
+        let (code, messages) = self.generate("SELECT 1;", migration: repair)
+        #expect(messages == "" && code.contains("PRAGMA defer_reindex;"), "\(messages)")
+    }
+
+    private func messages(about migration: String) -> String {
+        let settings = "function: regexp(TEXT, TEXT) INTEGER\nfunction: tags(TEXT) TEXT\ncollation: caseless"
+        let parent =
+            "CREATE TABLE p (id INTEGER PRIMARY KEY, n TEXT COLLATE caseless UNIQUE); INSERT INTO p VALUES (1, 'Abc');"
+        return QueryGeneration(
+            migrations: [SourceFile(path: "0001.sql", text: parent), SourceFile(path: "0002.sql", text: migration)],
+            queries: [], configuration: SourceFile(path: "queries.conf", text: settings)
+        ).diagnostics.map { "\($0)" }.joined()
+    }
+
+    @Test(arguments: [
+        #"CREATE TABLE c (n CHECK (n NOT REGEXP '\s')); INSERT INTO c VALUES ('abc');"#,
+        "CREATE TABLE c (n REFERENCES p (n)); INSERT INTO c VALUES ('abc');",
+        "CREATE TABLE c (p NOT NULL); INSERT OR ROLLBACK INTO c VALUES ((SELECT id FROM p WHERE n = 'abc'));",
+        "CREATE TABLE c (v); INSERT INTO c SELECT value FROM p, json_each(tags(n));",
+        "CREATE TABLE c (v); WITH r (v) AS (SELECT 'a' UNION ALL SELECT tags(v) FROM r "
+            + "WHERE v IS NOT '') INSERT INTO c SELECT * FROM r;",
+        "CREATE TABLE c AS SELECT 1 AS v UNION ALL SELECT 1; DELETE FROM c WHERE tags(rowid); "
+            + "CREATE UNIQUE INDEX i ON c (v);",
+        "CREATE TABLE c (v NOT NULL DEFAULT (tags('a'))); INSERT INTO c DEFAULT VALUES;",
+        "SELECT json(coalesce(tags('a'), '{'));",
+    ])
+    func rowThatNeedsTheProgramIsNotJudged(_ migration: String) { #expect(self.messages(about: migration) == "") }
+
+    @Test(arguments: [
+        ("INSERT INTO p VALUES (2, 'Abc');", "UNIQUE constraint failed"),
+        ("INSERT INTO p VALUES (1, NULL); UPDATE p SET n = tags(n);", "UNIQUE constraint failed"),
+        ("UPDATE p SET n = tags(n); UPDATE p SET m = 1;", "no such column: m"),
+    ])
+    func otherMistakesOfRowsRemain(_ migration: String, _ message: String) {
+        #expect(self.messages(about: migration).contains(message))
     }
 }

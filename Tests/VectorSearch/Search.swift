@@ -26,7 +26,35 @@ enum Search {
         configuration.extensions = [DqliteExtension(path: library, version: 1)]
     }
 
+    /// Deploys a collation that also ignores an accent, with a migration that removes the tags which become equal.
+    private static func rollOut() async throws {
+        let first = DqliteMigration(
+            "1", sql: "CREATE TABLE tag (name COLLATE caseless UNIQUE); INSERT INTO tag VALUES ('Zoë'), ('Zoe'), ('a')")
+        let repair = """
+            PRAGMA defer_reindex;
+            DELETE FROM tag WHERE name NOT IN (SELECT min(name) FROM tag GROUP BY name COLLATE "new caseless");
+            REINDEX;
+            """
+        let newMigrations = DqliteMigrations([first, DqliteMigration("2", sql: repair)])
+        @Sendable func newDefinitions(_ configuration: inout DqliteConfiguration) {
+            configuration.node.collations = [
+                DqliteCollation("caseless", version: 2) { $0.lowercased().replacing("ë", with: "e") }
+            ]
+        }
+        @Sendable func work(_: DqliteDatabase) {}
+        try await DqliteTestCluster.withDatabases(migrations: DqliteMigrations([first])) {
+            Self.configure(&$0.node)
+        } running: { _ in
+        } _: { cluster in
+            try cluster.verifyDeclarations(of: Migrations.all)
+            try await cluster.deploy(migrations: newMigrations, configure: newDefinitions, running: work)
+            let names = try await cluster.database(1).values("SELECT name FROM tag ORDER BY name", as: String.self)
+            guard try await names.collect() == ["a", "Zoe"] else { throw Failure(message: "the tags are wrong") }
+        }
+    }
+
     static func main() async throws {
+        try await Self.rollOut()
         try await DqliteTestCluster.with(migrations: Migrations.all, configure: configure) { cluster, database in
             var random = SeededRandom(seed: 44)
             var vectors: [Int: [Int]] = [:]

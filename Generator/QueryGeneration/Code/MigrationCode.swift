@@ -3,6 +3,8 @@ struct MigrationCode {
     let migrations: [MigrationRunner.Migration]
     let schema: Schema
     let enums: [ColumnEnum]
+    /// An expression for each function and collation of `queries.conf`.
+    let declarations: [String]
     let access: String
 
     /// The maximum number of elements in an array literal. The time to compile an expression grows faster than
@@ -19,6 +21,13 @@ struct MigrationCode {
             file.indented { file in
                 Self.writeArray(self.migrations, named: "migrations", between: ("", ","), &file, self.write)
                 Self.writeArray(tables, named: "tables", between: ("schema: DqliteSchema(", "))"), &file, self.write)
+            }
+            if !self.declarations.isEmpty {
+                file.indented { $0.line(".declaring(declarations)") }
+                file.line()
+                file.line("private static let declarations: [DqliteDeclaration] = [")
+                file.indented { file in for declaration in self.declarations { file.line(declaration + ",") } }
+                file.line("]")
             }
             Self.writeGroups(self.migrations, named: "migrations", type: "DqliteMigration", &file, self.write)
             Self.writeGroups(tables, named: "tables", type: "DqliteSchema.Table", &file, self.write)

@@ -19,31 +19,32 @@ extension Database {
                 diagnostics.error(file, word.offset, problem)
             }
         }
-        let loaded = self.functions
+        let loaded = self.functions.subtracting(builtIn)
         for (function, offset) in settings.functions {
-            guard builtIn[function.name] == nil else {
-                diagnostics.error(file, offset, "\(function.name) is a function of SQLite; use another name")
-                continue
-            }
             // A stand-in also puts the number of arguments into the bytecode, if the extension accepts any number.
-            guard loaded[function.name]?.contains(function.arguments.count) != true else { continue }
+            guard !loaded.contains([function.name, "\(function.arguments.count)", "0"]) else { continue }
             if !self.addStandIn(for: function) {
                 diagnostics.error(file, offset, "the name is too long, or the function has too many arguments")
             }
         }
-        for name in settings.collations {
-            sqlite3_create_collation(self.connection, name, SQLITE_UTF8, nil) { _, leftCount, left, rightCount, right in
+        let data = Unmanaged.passUnretained(self).toOpaque()
+        // After `PRAGMA defer_reindex`, a node has a second name for each one.
+        for name in settings.collations.flatMap({ [$0, "new " + $0] }) {
+            sqlite3_create_collation(self.connection, name, SQLITE_UTF8, data) {
+                data, leftCount, left, rightCount, right in
                 let count = Int(min(leftCount, rightCount))
                 let order = count == 0 ? 0 : memcmp(left!, right!, count)
+                // Equal bytes are equal in every collation.
+                if order != 0 || leftCount != rightCount { Database.of(data).standInCalls += 1 }
                 return order == 0 ? leftCount - rightCount : order
             }
         }
     }
 
-    /// The numbers of arguments of each function.
-    private var functions: [String: [Int]] {
-        var functions: [String: [Int]] = [:]
-        try? self.rows("PRAGMA function_list") { functions[$0.text(0), default: []].append($0.integer(4)) }
+    /// The name of each function, its number of arguments, and whether it is built in.
+    private var functions: Set<[String]> {
+        var functions: Set<[String]> = []
+        try? self.rows("PRAGMA function_list") { functions.insert([$0.text(0), $0.text(4), $0.text(1)]) }
         return functions
     }
 
@@ -65,41 +66,38 @@ extension Database {
         return "cannot load the extension \(path): " + (message.map { String(cString: $0) } ?? "out of memory")
     }
 
-    /// Migrations can call the function for their own rows. The stand-in returns values that satisfy most constraints.
-    private func addStandIn(for function: DeclaredFunction) -> Bool {
-        let types: [(StorageClasses, Int32)] = [
-            (.integer, SQLITE_INTEGER), (.real, SQLITE_FLOAT), (.text, SQLITE_TEXT), (.blob, SQLITE_BLOB),
-        ]
-        let type = types.first { function.result.intersects($0.0) }?.1 ?? SQLITE_NULL
-        let (data, count) = (UnsafeMutableRawPointer(bitPattern: Int(type)), Int32(clamping: function.arguments.count))
+    /// Adds a function that has no result, and counts its calls.
+    @discardableResult
+    private func addStandIn(for function: DeclaredFunction, isDeterministic: Bool = true) -> Bool {
+        let (data, count) = (Unmanaged.passUnretained(self).toOpaque(), Int32(clamping: function.arguments.count))
         guard function.isAggregate else {
+            let flags = SQLITE_UTF8 | (isDeterministic ? SQLITE_DETERMINISTIC : 0)
             return sqlite3_create_function(
-                self.connection, function.name, count, SQLITE_UTF8 | SQLITE_DETERMINISTIC, data,
-                { standIn($0, UnsafeBufferPointer(start: $2, count: Int($1))) }, nil, nil) == SQLITE_OK
+                self.connection, function.name, count, flags, data, { context, _, _ in Database.standIn(context) }, nil,
+                nil) == SQLITE_OK
         }
         return sqlite3_create_function(
-            self.connection, function.name, count, SQLITE_UTF8, data, nil, { _, _, _ in },
-            { standIn($0, UnsafeBufferPointer(start: nil, count: 0)) }) == SQLITE_OK
+            self.connection, function.name, count, SQLITE_UTF8, data, nil, { _, _, _ in }, { Database.standIn($0) })
+            == SQLITE_OK
     }
-}
 
-/// Returns the first argument if it has the type of the result, and otherwise a positive hash of the arguments.
-private func standIn(_ context: OpaquePointer?, _ arguments: UnsafeBufferPointer<OpaquePointer?>) {
-    let type = Int32(Int(bitPattern: sqlite3_user_data(context)))
-    if let first = arguments.first, sqlite3_value_type(first) == type { return sqlite3_result_value(context, first) }
-    var hash: Int64 = 1
-    for argument in arguments {
-        let bytes = sqlite3_value_blob(argument)
-        for byte in UnsafeRawBufferPointer(start: bytes, count: bytes == nil ? 0 : Int(sqlite3_value_bytes(argument))) {
-            hash = (hash * 257 + Int64(byte)) % (1 << 48) + 1
-        }
+    /// Ends a statement whose rows would be judged. Other statements get NULL.
+    private static func standIn(_ context: OpaquePointer?) {
+        let database = Self.of(sqlite3_user_data(context))
+        database.standInCalls += 1
+        if database.computesRows { sqlite3_result_error(context, "the build cannot run this function", -1) }
     }
-    // SQLite defines SQLITE_TRANSIENT, which makes it copy the value, as a cast of this number.
-    let copies = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
-    switch type {
-    case SQLITE_INTEGER: sqlite3_result_int64(context, hash)
-    case SQLITE_FLOAT: sqlite3_result_double(context, Double(hash))
-    case SQLITE_TEXT: sqlite3_result_text(context, "\(hash)", -1, copies)
-    default: sqlite3_result_blob(context, &hash, 8, copies)
+
+    private static func of(_ data: UnsafeMutableRawPointer?) -> Database {
+        Unmanaged<Database>.fromOpaque(data!).takeUnretainedValue()
+    }
+
+    /// Returns `true` if SQLite rejects the schema unless a function is deterministic. Leaves a stand-in for it.
+    func needsDeterministic(_ function: DeclaredFunction) -> Bool {
+        guard !function.isAggregate else { return false }
+        try? self.run("PRAGMA writable_schema = RESET")
+        self.addStandIn(for: function, isDeterministic: false)
+        defer { self.addStandIn(for: function) }
+        return (try? self.prepare("SELECT 1 FROM sqlite_schema")) == nil
     }
 }

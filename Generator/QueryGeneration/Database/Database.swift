@@ -11,6 +11,10 @@ struct SQLError: Error {
 /// A connection to an in-memory database.
 final class Database {
     let connection: OpaquePointer
+    /// Whether migrations are running and change rows. Otherwise, they only compile such statements.
+    var computesRows = false
+    /// The number of times that SQLite has asked for a result which only the application's code has.
+    var standInCalls = 0
 
     init() {
         var connection: OpaquePointer?

@@ -35,6 +35,13 @@ struct DeclaredFunction {
         self.result = try classes(text[close...].dropFirst())
     }
 
+    /// The types of the arguments and of the result, as `queries.conf` spells them.
+    var typeNames: [String] {
+        (self.arguments + [self.result]).map { classes in
+            (Self.types.first { $0.value == classes.notNull }?.key ?? "ANY") + (classes.canBeNull ? "?" : "")
+        }
+    }
+
     /// Returns the mistake in passing values of these classes, or `nil` if some of them fit.
     func mistake(passing classes: StorageClasses, at index: Int) -> String? {
         let expected = self.arguments[index].notNull

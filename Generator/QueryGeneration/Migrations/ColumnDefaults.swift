@@ -11,11 +11,14 @@ struct ColumnDefaults {
             guard inner.contains(where: { sql.isSymbol($0, "(") && sql.name($0 - 1) != nil }) else { continue }
             let expression = sql.text(inner)
             var result: String?
+            let calls = database.standInCalls
             do throws(SQLError) {
                 try database.rows("SELECT \(expression)") { if $0.isNull(0) { result = "is NULL" } }
             } catch {
                 result = "fails with \"\(error.message)\""
             }
+            // The application's code has the result, and no row depends on this call.
+            guard exchange(&database.standInCalls, with: calls) == calls else { continue }
             if let result { self.problems.append((sql.file, sql.offset(index + 2), expression, result)) }
         }
     }

@@ -20,6 +20,7 @@ struct MigrationRunner {
     /// The limits of a node for the size of a statement, and for the depth of an expression in a definition.
     private static let maximumStatementSize = 15 << 20
     private static let maximumDefinitionDepth: Int32 = 100
+    private static let rowKeywords: [StaticString] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"]
 
     init(_ database: Database) {
         self.database = database
@@ -104,14 +105,41 @@ struct MigrationRunner {
         if sql.isWord(first, "ALTER"), let reason = self.reasonToNeedEmptyTable(sql.file.text(start..<start + length)) {
             diagnostics.warning(sql.file, start, "\(reason), if the table has rows")
         }
-        try self.located(sql, at: start) { () throws(SQLError) in
-            try self.limits.run(in: self.database) { () throws(SQLError) in
-                // Like a node, run a query only up to its first row.
-                while let statement, try statement.step(), !statement.isReadOnly {}
+        if let statement {
+            try self.located(sql, at: start) { () throws(SQLError) in
+                try self.run(statement, changesRows: sql.isWord(first, in: Self.rowKeywords) && !statement.isReadOnly)
+                if !self.database.computesRows, let table = Self.tableOfQuery(sql, first..<end) {
+                    try self.database.run("DELETE FROM \(table)")
+                }
             }
         }
         if sql.isWord(first, in: ["CREATE", "ALTER"]) { self.defaults.check(sql, first..<end, self.database) }
         return end
+    }
+
+    private func run(_ statement: Statement, changesRows: Bool) throws(SQLError) {
+        guard self.database.computesRows || !changesRows else { return }
+        let calls = self.database.standInCalls
+        do throws(SQLError) {
+            try self.limits.run(in: self.database) { () throws(SQLError) in
+                // Like a node, run a query only up to its first row.
+                while try statement.step(), !statement.isReadOnly {}
+            }
+        } catch {
+            guard !self.database.computesRows, statement.isReadOnly, self.database.standInCalls > calls else {
+                throw error
+            }
+        }
+    }
+
+    /// Returns the name in `CREATE TABLE name AS SELECT`, which makes rows too, or `nil` for other statements.
+    private static func tableOfQuery(_ sql: SQLText, _ tokens: Range<Int>) -> String? {
+        let head = tokens.prefix { !sql.isSymbol($0, "(") }
+        guard sql.isWord(tokens.lowerBound, "CREATE"),
+            head.prefix(3).dropFirst().contains(where: { sql.isWord($0, "TABLE") }),
+            let keyword = head.first(where: { sql.isWord($0, "AS") })
+        else { return nil }
+        return sql.name(keyword - 1).map(Schema.quoted)
     }
 
     /// Returns why SQLite can add a column only to an empty table, or `nil` if it can add it to any table. Tables are

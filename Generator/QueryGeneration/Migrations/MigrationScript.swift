@@ -212,6 +212,6 @@ struct MigrationScript {
                 sql.offset(tokens.lowerBound - 1),
                 "PRAGMA writable_schema is not allowed in a migration; use CREATE and ALTER statements instead")
         }
-        return !self.sessionPragmas.contains(name) && name != "user_version" && name != "application_id"
+        return !(self.sessionPragmas + ["user_version", "application_id", "defer_reindex"]).contains(name)
     }
 }

@@ -27,4 +27,12 @@ enum Migrations {
                 columns: [.init("rowid", "", primaryKeyPosition: 1), .init("vectors", "BLOB", isNotNull: true)],
                 indexes: [.init(uniqueConstraintOn: ["rowid"])]),
         ]))
+        .declaring(declarations)
+
+    private static let declarations: [DqliteDeclaration] = [
+        .function("regexp", ["TEXT", "TEXT"], "INTEGER"),
+        .aggregate("longest", ["TEXT"], "TEXT"),
+        .function("vec_f32", ["ANY"], "BLOB"),
+        .collation("caseless"),
+    ]
 }
