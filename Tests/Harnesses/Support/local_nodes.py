@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 
@@ -36,6 +36,10 @@ class LocalNode:
         self.flags = flags or self.flags
         assert not self.process, f"the node at {self.address} is already running"
         command = (self.program, "node", "--address", self.address, "--data-dir", self.folder, *self.flags)
+        self.launch(command, waits, environment)
+
+    def launch(self, command: Sequence[str | Path], waits: bool, environment: dict[str, str]) -> None:
+        """Starts any program that contains the node and prints READY."""
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, env=os.environ | environment)
         if waits and (output := self.process.stdout):

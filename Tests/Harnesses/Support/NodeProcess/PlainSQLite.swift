@@ -8,13 +8,15 @@ package struct SQLiteFailure: Error, CustomStringConvertible {
 }
 
 /// Runs statements in an existing file with plain SQLite, and returns the first column of their rows.
-@discardableResult package func runSQLite(_ sql: String, in path: String) throws -> [String] {
+///
+/// - Parameter version: That of the ``TenantDefinitions``.
+@discardableResult package func runSQLite(_ sql: String, in path: String, version: Int = 1) throws -> [String] {
     var database: OpaquePointer?
     defer { sqlite3_close(database) }
     var rows: [String] = []
     var result = sqlite3_open_v2(path, &database, SQLITE_OPEN_READWRITE, nil)
     if result == SQLITE_OK {
-        TenantDefinitions.register(on: database)
+        TenantDefinitions(version: version).register(on: database)
         result = withUnsafeMutablePointer(to: &rows) { rows in
             sqlite3_exec(
                 database, sql,
@@ -27,4 +29,9 @@ package struct SQLiteFailure: Error, CustomStringConvertible {
     }
     guard result == SQLITE_OK else { throw SQLiteFailure(description: String(cString: sqlite3_errmsg(database))) }
     return rows
+}
+
+/// Returns `true` if a file passes SQLite's integrity check with any version of the ``TenantDefinitions``.
+package func isIntact(_ path: String) -> Bool {
+    [1, 2].contains { (try? runSQLite("PRAGMA integrity_check", in: path, version: $0)) == ["ok"] }
 }

@@ -44,6 +44,8 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
     case clock(Target, aheadBy: Duration)
     /// Makes the storage of the backup slow or full, or leaves the nodes no space for a round.
     case storage(lasting: Duration)
+    /// Restarts nodes with another version of their function and their collation.
+    case release(Target)
 
     /// The nodes that a fault affects.
     package enum Target: Hashable, Sendable, CustomStringConvertible {
@@ -68,7 +70,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
     package enum Kind: String, Hashable, Sendable, CaseIterable {
         case kill, stop, restart, transfer, partition, flap, delay, lag, disk, wipe, damage
         case powerFailure, ambush, slowDisk, hangingDisk, failingWrites, failingSyncs, failingReads, spreadDamage
-        case membership, clock, storage
+        case membership, clock, storage, release
 
         /// The kinds that need no simulated system.
         package static let real = Array(Self.allCases.prefix { $0 != .powerFailure })
@@ -98,6 +100,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
         case .membership: .membership
         case .clock: .clock
         case .storage: .storage
+        case .release: .release
         }
     }
 
@@ -107,7 +110,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
             .lag(let target, _), .disk(let target, _), .wipe(let target, _), .damage(let target, _),
             .powerFailure(let target, _), .ambush(let target, _, _), .slowDisk(let target, _),
             .hangingDisk(let target, _), .failingWrites(let target, _, _), .failingSyncs(let target, _, _),
-            .failingReads(let target, _, _), .clock(let target, _):
+            .failingReads(let target, _, _), .clock(let target, _), .release(let target):
             target
         case .partition(let partition, _), .flap(let partition, _, _): partition.target
         case .transfer, .spreadDamage, .membership, .storage: nil
@@ -139,6 +142,7 @@ package enum Fault: Hashable, Sendable, CustomStringConvertible {
         case .membership: "change the members"
         case .clock(let target, let offset): "set the time of day of \(target) \(offset.components.seconds) s ahead"
         case .storage(let lasting): "disturb the backup for \(lasting.text)"
+        case .release(let target): "give \(target) other definitions"
         }
     }
 }

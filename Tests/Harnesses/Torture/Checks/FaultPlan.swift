@@ -101,6 +101,7 @@ package struct FaultPlan: Sendable {
             let seconds = self.random.pick([0, 3, 600, 7200, 31_536_000]) * self.random.pick([-1, 1])
             return .clock(many, aheadBy: .seconds(seconds))
         case .storage: return .storage(lasting: lasting)
+        case .release: return .release(self.random.once(in: 2) ? .all : many)
         }
     }
 

@@ -47,6 +47,8 @@ struct NodeWithClients: AsyncParsableCommand {
         var logSize: Int
         /// The newest version of a cluster that the node supports, unless it is that of this program.
         var version: UInt8?
+        /// The version of the ``TenantDefinitions``.
+        var release: Int
     }
 
     /// The clients for each workload.
@@ -145,10 +147,15 @@ struct NodeWithClients: AsyncParsableCommand {
                 in: String(simulation.file.prefix(upTo: simulation.file.lastIndex(of: "/")!)),
                 seed: settings.seed &+ UInt64(settings.node << 16 + settings.start))
             configuration.node.continuousBackup.sizes = .small
+            let definitions = TenantDefinitions(version: simulation.release)
             configuration.node.functions = [
-                DqliteFunction("remainder", isDeterministic: true) { (id: Int64) in TenantDefinitions.remainder(id) }
+                DqliteFunction("remainder", version: definitions.version, isDeterministic: true) { (id: Int64) in
+                    definitions.remainder(id)
+                }
             ]
-            configuration.node.collations = [DqliteCollation("backward") { TenantDefinitions.backward($0, $1) }]
+            configuration.node.collations = [
+                DqliteCollation("backward", version: definitions.version, compare: definitions.backward)
+            ]
             if let version = simulation.version { configuration.node.newestVersion = .init(rawValue: version) }
             return configuration
         }

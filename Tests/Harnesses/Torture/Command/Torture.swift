@@ -17,7 +17,7 @@ struct Torture: AsyncParsableCommand {
             sockets. These programs and a remote client also check local reads and observers. Nodes whose files are \
             damaged must heal, and no other node may report damage.
             """,
-        subcommands: [Counter.self, NodeWithClients.self, Simulate.self, SimulatedSeed.self])
+        subcommands: [Counter.self, NodeWithClients.self, ReleaseCopy.self, Simulate.self, SimulatedSeed.self])
 
     @Option(help: "The number of minutes with faults.") var minutes = 2.0
     @Option(help: "The seed for the load and the faults.") var seed: UInt64 = .random(in: 1...1_000_000)

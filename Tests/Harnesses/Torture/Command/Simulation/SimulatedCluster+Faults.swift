@@ -80,6 +80,9 @@ extension SimulatedCluster {
         case .clock(let target, let offset):
             for number in nodes(target) { SimulatedSystem.setTimeOfDay(of: number, aheadBy: offset) }
         case .storage(let lasting): try await self.disturbBackup(for: lasting, &random)
+        case .release(let target):
+            self.release = 3 - self.release
+            for number in nodes(target) { await self.stop(number) }
         case .wipe(let target, _), .damage(let target, _), .failingReads(let target, _, _):
             return try await self.riskData(fault, on: nodes(target)[0], &random)
         case .spreadDamage, .membership: return try await self.riskData(fault, on: leader, &random)

@@ -67,6 +67,8 @@ actor SimulatedCluster {
     var wasDamagedBeforeVersion4 = true
     /// Whether processes start with the newest version.
     var isUpgraded = false
+    /// The version of the ``TenantDefinitions`` with which processes start.
+    var release = 1
     /// Whether the current damage has reached a limit of repairs that `docs/recovery.md` names.
     var mayNeedOperator = false
 
@@ -177,7 +179,7 @@ actor SimulatedCluster {
                 checksReads: self.plan.loads.contains(.reads),
                 simulation: .init(
                     file: file, pace: self.plan.pace, databases: self.plan.loads.map { "\($0).db" },
-                    logSize: self.plan.logSize, version: version))
+                    logSize: self.plan.logSize, version: version, release: self.release))
             let json = String(decoding: try JSONEncoder().encode(settings), as: UTF8.self)
             command = [Programs.current.torture, "node-with-clients", json]
         }

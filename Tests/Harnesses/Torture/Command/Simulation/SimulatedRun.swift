@@ -259,9 +259,8 @@ struct SimulatedRun: Sendable {
         let paths = (try? FileManager.default.subpathsOfDirectory(atPath: self.cluster.directory)) ?? []
         for path in paths.sorted() where path.hasPrefix("backups") && path.hasSuffix(".db") && !path.contains("/.") {
             let file = self.cluster.directory + "/" + path
-            let rows = try? runSQLite("PRAGMA integrity_check", in: file)
             let isRight = (try? runSQLite(SimulatedTenant.check, in: file))?.first?.hasPrefix("-") != true
-            if rows != ["ok"] || !isRight { self.cluster.report(.divergence, "the backup \(path) is damaged") }
+            if !isIntact(file) || !isRight { self.cluster.report(.divergence, "the backup \(path) is damaged") }
             await self.cluster.count(.checkedBackup)
         }
     }

@@ -27,11 +27,38 @@ struct SimulatedTenant {
 
     mutating func run() async throws {
         // The first tenant writes rarely, so snapshots begin long before the checkpoints of the others.
-        let calm = Duration.seconds(self.random.pick([2, 6, 20]))
+        let calm = Duration.seconds(self.random.pick(self.hasIndex ? [1, 2, 6] : [2, 6, 20]))
         while !self.cluster.run.isOver {
             try await self.step()
+            if self.hasIndex { await self.checkIndex() }
             _ = await self.read()
             try await self.cluster.run.rest(self.random.duration(upTo: calm))
+        }
+    }
+
+    /// Leaders without clients lack the definitions of the index, and refuse the changes.
+    private var hasIndex: Bool { self.cluster.plan.firstVersion == nil && self.name == "tenant-3.db" }
+
+    /// Checks that the leader's definitions fit the index, unless it refuses them. Then it may rebuild the index.
+    private mutating func checkIndex() async {
+        do {
+            let rows = try await self.client.values("PRAGMA integrity_check", as: String.self).collect()
+            if rows != ["ok"] { self.cluster.report(.divergence, "the index of \(self.name) is wrong: \(rows)") }
+        } catch {
+            guard error.server?.message.contains("REINDEX") == true else { return }
+            let (client, isDeferred) = (self.client, self.random.once(in: 2))
+            do {
+                if isDeferred {
+                    try await client.transact([
+                        "PRAGMA defer_reindex", "UPDATE item SET id = id WHERE id < 4", "REINDEX",
+                    ])
+                } else {
+                    try await client.execute("REINDEX")
+                }
+                await self.cluster.count(isDeferred ? .deferredReindex : .adoptedVersion)
+            } catch {
+                self.cluster.trace("\(self.name) may have kept its definitions: \(error)")
+            }
         }
     }
 
@@ -49,8 +76,7 @@ struct SimulatedTenant {
             }
         case 2: if (try? await client.execute("VACUUM")) != nil { await self.cluster.count(.vacuumedTenant) }
         default:
-            // Leaders without clients lack the definitions of this index, and refuse the change.
-            let hasIndex = self.cluster.plan.firstVersion == nil && name == "tenant-3.db"
+            let hasIndex = self.hasIndex
             let statements = self.statements(version) + (hasIndex ? [TenantDefinitions.index(on: "item")] : [])
             await self.change(to: version, hasIndex ? .indexWithDefinitions : nil) {
                 try await client.transact(statements)
@@ -84,7 +110,7 @@ struct SimulatedTenant {
             if let situation { await self.cluster.count(situation) }
         } catch {
             self.cluster.trace("\(self.name) may lack version \(version): \(error)")
-            if (error as? DqliteError)?.server?.message.contains("REINDEX") == true {
+            if (error as? DqliteError)?.server?.message.contains("was not checked") == true {
                 self.cluster.report(.node, "\(self.name) has lost the record of its definitions: \(error)")
             }
             if Outcome(error) == .acknowledged { self.acknowledged = version }

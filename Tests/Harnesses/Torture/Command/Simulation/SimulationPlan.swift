@@ -19,7 +19,7 @@ struct SimulationPlan: Sendable {
     /// The faults of a lane follow each other. Each lane runs independently of the others.
     private static let lanes: [[Fault.Kind]] = [
         [.kill, .powerFailure, .restart, .stop], [.ambush], [.partition, .flap, .delay], [.lag],
-        [.disk, .slowDisk, .hangingDisk], [.failingWrites, .failingSyncs], [.transfer], [.clock], [.storage],
+        [.disk, .slowDisk, .hangingDisk], [.failingWrites, .failingSyncs], [.transfer, .release], [.clock], [.storage],
     ]
     /// These faults cost a copy, so each waits until the cluster is whole.
     private static let laneOfData: [Fault.Kind] = [.wipe, .damage, .spreadDamage, .failingReads, .membership]
@@ -77,7 +77,8 @@ struct SimulationPlan: Sendable {
         let loads = random.some(of: Load.allCases, percent: isLong || duration != nil ? 100 : ordeal == nil ? 50 : 25)
         let needed: Load? =
             ordeal == .lastingFault ? .reads : ordeal == .badDaysOfBackup ? .ledger : risksData ? .marks : nil
-        self.loads = Load.allCases.filter { loads.contains($0) || $0 == needed }
+        let hasReleases = self.lanes.joined().contains(.release)
+        self.loads = Load.allCases.filter { loads.contains($0) || $0 == needed || $0 == .tenants && hasReleases }
         self.calm = .seconds(random.pick(isLong ? [2, 8, 25] : [1, 2, 4]))
         self.longestFault = .seconds(isLong ? 30 : random.pick([2, 4, 6]))
         self.pace = random.pick(isLong ? [60, 150, 400] : [150, 400, 1000])
