@@ -76,9 +76,8 @@ public struct QueryGeneration: Sendable {
     ) -> MigrationRunner? {
         let database = Database()
         var log = self.log
-        database.computesRows = computingRows
         database.define(settings, &log)
-        var runner = MigrationRunner(database)
+        var runner = MigrationRunner(database, computingRows: computingRows)
         let hasSchema = runner.run(files, &log)
         if computingRows, database.standInCalls > 0 { return self.migrate(files, settings, computingRows: false) }
         (self.log, database.computesRows) = (log, false)

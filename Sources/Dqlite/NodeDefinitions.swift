@@ -11,6 +11,8 @@ struct NodeDefinitions: OwnDefinitions {
         return status.servers.first { $0.id == status.id && $0.role == .voter }?.id
     }
 
+    var isLeader: Bool { self.node?.status?.isServing == true }
+
     var versions: [String: UInt64] {
         let versions = self.node?.definitions.record.versions ?? [:]
         return Dictionary(versions.map { ($0.key.description, $0.value) }, uniquingKeysWith: max)

@@ -16,6 +16,9 @@ extension DqliteError {
 }
 
 extension DqliteError.ServerInfo {
+    /// Returns `true` if SQLite has missed one of these definitions. Older nodes say that in no other way.
+    func misses(_ definitions: any OwnDefinitions) -> Bool { definitions.has(missingIn: self.message) }
+
     var causeInMessage: DqliteError.Cause? {
         let (message, isDenied) = (self.message, self.extendedResultCode == FailureCode.notAuthorized)
         if message == FailureResponse.unknownRequestMessage { return .unknownRequest }

@@ -66,12 +66,14 @@ struct BackupCommand: AsyncParsableCommand {
                 try await group.next()
             }
             line.work.report("Checking the copy")
-            let doubted = try await file.finish(with: definitions)
-            guard !doubted.isEmpty else { return }
-            line.end()
-            StandardStreams.report(
-                "warning: some indexes do not match \(doubted.joined(separator: " or ")) of this program, so they are "
-                    + "not checked. Unless the nodes define that themselves, run REINDEX.")
+            do { try await file.finish(with: definitions, recorded: []) } catch let error as DqliteNodeError {
+                // The nodes may have replaced a function or a collation of SQLite.
+                let recorded = try? await database.cluster.withCluster {
+                    try await $0.definitions(of: database.name, at: address)
+                }
+                guard let recorded, !recorded.isEmpty else { throw error }
+                try await file.finish(with: definitions, recorded: recorded)
+            }
         }
     }
 }

@@ -22,8 +22,8 @@ struct MigrationRunner {
     private static let maximumDefinitionDepth: Int32 = 100
     private static let rowKeywords: [StaticString] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"]
 
-    init(_ database: Database) {
-        self.database = database
+    init(_ database: Database, computingRows: Bool = true) {
+        (self.database, database.computesRows) = (database, computingRows)
         database.becomeDefensive()
     }
 

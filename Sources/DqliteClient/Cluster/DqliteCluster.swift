@@ -102,6 +102,12 @@ public struct DqliteCluster: Sendable {
         }
     }
 
+    /// Returns the titles of the definitions on which a database depends, such as "the function fold".
+    package func definitions(of database: String, at address: DqliteAddress) async throws(DqliteError) -> Set<String> {
+        let report = try await self.report(of: address).databases.first { $0.name == database }
+        return Set(report?.definitions.map(\.title) ?? [])
+    }
+
     func withConnection<Value>(
         to address: DqliteAddress, _ body: (DqliteConnection) async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {

@@ -70,15 +70,34 @@ extension DqliteClient {
     private func runNextStep(
         of plan: MigrationPlan, _ attempts: inout Attempts, _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
+        let deadline = attempts.deadline
+        // The migrations before a REINDEX were written for the old versions, so they run on an old leader if they can.
+        var precedesReindex = await self.precedesReindex(plan, until: deadline)
         var isWaiting = false
         while true {
             progress.wait()
-            await self.leadWithNewerDefinitions(until: attempts.deadline)
-            do throws(DqliteError) { return try await self.runNextStepOnLeader(of: plan, &attempts, progress) } catch {
+            if !precedesReindex || isWaiting { await self.leadWithNewerDefinitions(until: deadline) }
+            do throws(DqliteError) {
+                if precedesReindex, isWaiting, try await self.isLeaderCurrent(until: deadline) {
+                    precedesReindex = false
+                    try await self.execute("REINDEX", options: self.options(until: deadline))
+                }
+                return try await self.runNextStepOnLeader(of: plan, &attempts, progress)
+            } catch {
                 guard self.awaitsDefinition(error), await attempts.pause(), !Task.isCancelled else { throw error }
                 await self.waitForDefinition(after: error, isFirst: !exchange(&isWaiting, with: true))
             }
         }
+    }
+
+    /// Returns `true` if the next migration has no REINDEX, but a later one does.
+    private func precedesReindex(_ plan: MigrationPlan, until deadline: NIODeadline) async -> Bool {
+        guard self.dialer.ownDefinitions?.versions.isEmpty == false, plan.hasReindex,
+            // After an error, the step reads the history again, and reports it.
+            let history = try? await MigrationHistory(of: self.onLeader, options: self.options(until: deadline)),
+            let steps = try? plan.steps(after: history)
+        else { return false }
+        return steps.firstIndex { $0.kind != .record && $0.migrations[0].hasReindex } ?? 0 > 0
     }
 
     private func runNextStepOnLeader(

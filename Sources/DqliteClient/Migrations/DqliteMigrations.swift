@@ -1,3 +1,5 @@
+import DqliteSQL
+
 /// A change to a database's schema or data, as SQL.
 public struct DqliteMigration: Hashable, Sendable {
     /// When a migration is applied.
@@ -47,6 +49,9 @@ public struct DqliteMigration: Hashable, Sendable {
     /// The checksum that the database records. Unless the initializer received another one, it is a hash of ``sql``
     /// that ignores carriage returns, which Git may add or remove.
     public var checksum: String { self.declaredChecksum ?? Self.hash(self.sql) }
+
+    /// Whether the migration may adopt the versions of the leader's definitions.
+    var hasReindex: Bool { SQLText.contains("REINDEX", in: self.sql) }
 
     /// The checksum that earlier versions recorded if the file was in an encoding such as Windows-1252, and has since
     /// been converted to UTF-8. They read each character beyond ASCII as U+FFFD.

@@ -48,8 +48,13 @@ struct MigrationPlan {
     /// Returns the next step, or `nil` if the database has all migrations.
     ///
     /// - Throws: ``DqliteError`` if the applied migrations differ from those of the program.
-    func next(after history: MigrationHistory) throws(DqliteError) -> Step? {
-        if self.isImported(history) { return Step(kind: .record, migrations: self.imported) }
+    func next(after history: MigrationHistory) throws(DqliteError) -> Step? { try self.steps(after: history).first }
+
+    var hasReindex: Bool { self.migrations.contains(where: \.hasReindex) }
+
+    /// Returns the steps that can be known now.
+    func steps(after history: MigrationHistory) throws(DqliteError) -> [Step] {
+        if self.isImported(history) { return [Step(kind: .record, migrations: self.imported)] }
         let orderedNames = Set(history.ordered.map(\.name))
         var rest = history.ordered[...]
         var steps: [Step] = []
@@ -78,7 +83,7 @@ struct MigrationPlan {
         }
         // A newer program has migrated the database, so do not restore older texts.
         if !rest.isEmpty { steps.removeAll { $0.migrations[0].schedule == .whenChanged } }
-        return steps.first
+        return steps
     }
 
     private static func check(_ migration: DqliteMigration, _ checksum: String) throws(DqliteError) {

@@ -10,11 +10,13 @@ final class BorrowedCollation {
         self.statement = try PlainStatement(lender, "SELECT (?1 > ?2 COLLATE \(name)) - (?1 < ?2 COLLATE \(name))")
     }
 
+    static func name(of key: DefinitionKey) -> String { "new " + key.name }
+
     /// Gives a connection each collation of the node under its second name, or removes these names again.
     static func offer(_ isOffered: Bool, from definitions: Definitions, on handle: OpaquePointer) throws(EngineError) {
         let lender = isOffered ? try PlainDatabase.inMemory(definitions) : nil
         for key in definitions.record.versions.keys where key.kind == .collation {
-            let name = "new " + key.name
+            let name = Self.name(of: key)
             guard let lender else {
                 try Definitions.check(sqlite3_create_collation(handle, name, SQLITE_UTF8, nil, nil), "remove", key)
                 continue

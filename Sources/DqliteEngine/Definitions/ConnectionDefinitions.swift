@@ -18,12 +18,12 @@ final class ConnectionDefinitions {
     /// The versions of this node that the open transaction has put into use.
     private struct Adoption {
         var keys: Set<DefinitionKey>
-        /// Whether the proof is still to come. Until then, the collations compare bytes.
-        var isDeferred: Bool
-        /// The indexes that are not UNIQUE until then.
-        var loosened: [String] = []
+        /// The work that is left until the proof, or `nil` if it is done. Until then, the collations compare bytes.
+        var deferral: Reindex.Deferral?
         /// The version that the schema got. With a lower one, SQLite has rolled back the adoption.
         var schemaVersion: Int32
+
+        var isDeferred: Bool { self.deferral != nil }
     }
 
     /// The definitions of the node.
@@ -233,8 +233,8 @@ final class ConnectionDefinitions {
             .union(self.ledger.introduced(onOverlay: overlay)).union(adoption?.keys ?? [])
         var record = DefinitionRecord()
         for key in keys {
-            if let adoption, adoption.keys.contains(key) {
-                record.versions[key] = adoption.isDeferred ? DefinitionRecord.unknown : own[key]
+            if adoption?.keys.contains(key) == true {
+                record.versions[key] = own[key]
             } else {
                 record.versions[key] = earlier.versions[key] ?? (self.removed?.contains(key) == false ? own[key] : nil)
             }
@@ -280,16 +280,16 @@ final class ConnectionDefinitions {
             let keys = new.union(earlier?.keys ?? [])
             // This also gives the record a batch, even if there is no index.
             try connection.raiseSchemaVersion()
+            let deferral = isDeferred ? Reindex.Deferral() : nil
             self.adoptions.append(
-                Adoption(keys: keys, isDeferred: isDeferred, schemaVersion: try connection.schemaVersion()))
+                Adoption(keys: keys, deferral: deferral, schemaVersion: try connection.schemaVersion()))
             self.changesSchema = true
             try self.update(connection)
             let reindex = try Reindex(on: connection, for: keys, of: self.own.record)
             if isDeferred {
-                let loosened = keys.isEmpty ? [] : try reindex.rebuildLoosely()
-                self.adoptions[self.adoptions.count - 1].loosened = loosened + (earlier?.loosened ?? [])
+                self.adoptions[self.adoptions.count - 1].deferral = try reindex.rebuildLoosely(after: earlier?.deferral)
             } else {
-                try reindex.rebuildAndProve(tightening: earlier?.loosened ?? [])
+                try reindex.rebuildAndProve(after: earlier?.deferral)
             }
             try connection.execute("RELEASE \(savepoint)")
         } catch {

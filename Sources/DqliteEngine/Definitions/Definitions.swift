@@ -27,7 +27,7 @@ package struct Definitions: Sendable {
     }()
 
     /// No schema names its uses of BINARY, and the engine answers the functions for each session.
-    private static let reserved =
+    static let reserved =
         [DefinitionKey(.collation, "binary")] + Authorizer.ownFunctions.map { DefinitionKey(.function, $0) }
 
     private var code: [Definition] = []

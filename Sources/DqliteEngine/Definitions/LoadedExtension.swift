@@ -73,6 +73,9 @@ final class LoadedExtension: @unchecked Sendable {
         return try items.sorted { $0.key < $1.key }.map { item throws(EngineError) in
             var item = item
             if item.key.kind == .module { item.isDirectOnly = try self.connection.isDirectOnly(item.key.name) == true }
+            if Authorizer.forbidden.contains(item.key), Definitions.ofSQLite[item.key] == nil {
+                item.isDirectOnly = true
+            }
             return item
         }
     }

@@ -9,7 +9,7 @@ internal import Synchronization
 final class ModuleMarks: Sendable {
     private let known = Mutex<[DefinitionKey: Bool]>([:])
 
-    static let reason = "its extension marks it as unsafe for the SQL of clients"
+    static let reason = "it is marked as unsafe for the SQL of clients"
 
     subscript(module: DefinitionKey) -> Bool? { self.known.withLock { $0[module] } }
 

@@ -32,7 +32,7 @@ extension PlainDatabase {
         return items
     }
 
-    /// Throws an error if a stored column does not match this connection's definitions. Call this after ``check()``.
+    /// Throws an error if a stored column does not match this connection's definitions. Call this after the check.
     func checkStoredColumns() throws(EngineError) {
         var tables: [(name: String, sql: String)] = []
         try self.forEachStep(of: "SELECT name, sql FROM sqlite_schema WHERE type = 'table'") {
@@ -55,16 +55,20 @@ extension PlainDatabase {
         }
     }
 
-    /// Hides the functions with SQLite's names that tables and indexes call. Returns `false` if there are none.
-    func hideCalledFunctionsOfSQLite() throws(EngineError) -> Bool {
+    /// Hides the functions and collations with SQLite's names that tables and indexes use, if the node or the
+    /// application may have replaced them. Returns `false` if there are none.
+    func hideNamesOfSQLite(_ mayBeReplaced: (DefinitionKey) -> Bool) throws(EngineError) -> Bool {
         var keys: Set<DefinitionKey> = []
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
         defer { _ = try? self.run("PRAGMA writable_schema = RESET") }
         try self.forEachRow(of: "SELECT sql FROM sqlite_schema WHERE type IN ('table', 'index')") { sql in
-            keys.formUnion(
-                SchemaText(sql).definitions.filter { $0.kind == .function && Definitions.ofSQLite[$0] != nil })
+            keys.formUnion(SchemaText(sql).definitions)
         }
-        (self.definitions, self.doubtedFunctions) = (self.definitions.without(keys), keys)
+        keys = keys.filter { key in
+            key.kind != .module && Definitions.ofSQLite[key] != nil && !Definitions.reserved.contains(key)
+                && (self.definitions.replacements.contains(key) || mayBeReplaced(key))
+        }
+        (self.definitions, self.doubtedNames) = (self.definitions.without(keys), keys)
         try self.definitions.remove(keys, from: self.handle)
         try Definitions.hide(keys, on: self.handle)
         return !keys.isEmpty
@@ -87,7 +91,7 @@ extension PlainDatabase {
     func definitionRecord() throws(EngineError) -> DefinitionRecord {
         let (own, builtIn) = (self.definitions.record.versions, Set(Definitions.ofSQLite.keys))
         var record = DefinitionRecord()
-        var missing = self.doubtedFunctions
+        var missing = self.doubtedNames
         var virtualTables: [SchemaText] = []
         let objects = "SELECT sql, type IN ('table', 'index'), tbl_name FROM sqlite_schema WHERE sql NOT NULL"
         // An index can spell the name of its table in another case.
@@ -111,6 +115,9 @@ extension PlainDatabase {
                 }
             }
         }
+        for key in try self.keysWithViolations(Set(record.versions.keys)) {
+            record.versions[key] = DefinitionRecord.unknown
+        }
         // With this version, no node connects such a table, not even before it has examined the module itself.
         for table in virtualTables {
             guard let module = try self.definitions.marks.markedModule(of: table, in: self.definitions) else {
@@ -122,7 +129,21 @@ extension PlainDatabase {
         return record
     }
 
-    private func forEachStep(of sql: String, _ body: (PlainStatement) -> Void) throws(EngineError) {
+    /// Returns the definitions with which rows violate a constraint. That is no damage, but no proof either.
+    private func keysWithViolations(_ keys: Set<DefinitionKey>) throws(EngineError) -> Set<DefinitionKey> {
+        guard !keys.isEmpty else { return [] }
+        let check = try ConstraintCheck(self, for: keys, of: self.definitions.record)
+        var violated: Set<DefinitionKey> = []
+        for table in check.tables where !check.keys(of: table).isEmpty && (try? check.checkRows(of: table)) == nil {
+            violated.formUnion(check.keys(of: table))
+        }
+        for reference in check.references where (try? check.check(reference)) == nil {
+            violated.formUnion(check.keys(of: reference.child).union(check.keys(of: reference.parent)))
+        }
+        return violated
+    }
+
+    func forEachStep(of sql: String, _ body: (PlainStatement) -> Void) throws(EngineError) {
         let statement = try PlainStatement(self, sql)
         while case let result = sqlite3_step(statement.handle), result != SQLITE_DONE {
             guard result == SQLITE_ROW else { throw self.error }

@@ -2,199 +2,161 @@ internal import CSQLite
 internal import DqliteProtocol
 
 /// Rebuilds all indexes with new versions of definitions, and proves that the rows fit them (rule 67).
-///
-/// SQLite's own checks decide. The queries of this type only name the rows that stand in the way.
 struct Reindex {
-    /// The number of rows that an error names at most.
-    private static let maximumNamedRows = 20
-    /// SQLite stores the SQL of an index with one of these beginnings, followed by its name.
-    private static let (unique, plain) = ("CREATE UNIQUE INDEX ", "CREATE INDEX ")
+    /// The work that `PRAGMA defer_reindex` leaves for the next REINDEX.
+    struct Deferral {
+        /// The indexes that are dropped, because some rows do not fit them.
+        var droppedIndexes: [(table: String, index: TableLayout.Index)] = []
+        /// The parents of foreign keys that have equal rows. The new collation cannot tell whose a child is.
+        var ambiguousParents: Set<String> = []
+    }
 
     private let connection: Connection
-    private let keys: Set<DefinitionKey>
-    private let versions: DefinitionRecord
-    private let tables: [TableLayout]
+    private let check: ConstraintCheck
 
     /// - Parameter keys: The names whose meaning changes. The connection has their new versions.
     init(on connection: Connection, for keys: Set<DefinitionKey>, of versions: DefinitionRecord) throws(EngineError) {
-        (self.connection, self.keys, self.versions) = (connection, keys, versions)
-        self.tables = try TableLayout.all(on: connection)
+        (self.connection, self.check) = (connection, try ConstraintCheck(connection, for: keys, of: versions))
     }
 
-    /// Rebuilds the indexes, so that all rows can be changed. Returns those that are no longer UNIQUE for that.
-    func rebuildLoosely() throws(EngineError) -> [String] {
-        var loosened: [String] = []
-        for table in self.tables {
+    /// Rebuilds the indexes while the new collations compare bytes, so that all rows can be changed.
+    func rebuildLoosely(after earlier: Deferral?) throws(EngineError) -> Deferral {
+        var deferral = earlier ?? Deferral()
+        guard !self.check.keys.isEmpty else { return deferral }
+        for table in self.check.tables {
             for index in table.indexes {
-                guard let failure = try self.rebuild(index) else { continue }
-                guard let sql = index.sql, sql.hasPrefix(Self.unique) else {
-                    var error = self.duplicates(in: index, of: table, failure, advises: false)
-                    error.message += "; copy the rows to a table without that constraint, and drop this one"
-                    throw error
+                do throws(EngineError) { try self.build(index, of: table) } catch {
+                    guard Self.isAboutRows(error) else { throw error }
+                    guard index.sql != nil else {
+                        throw error.advising("copy the rows to a table without that constraint, and drop this one")
+                    }
+                    try self.connection.texts(of: "DROP INDEX main.\(index.name.quoted())")
+                    deferral.droppedIndexes.append((table.name, index))
                 }
-                try self.recreate(index, as: Self.plain, sql.dropFirst(Self.unique.count))
-                loosened.append(index.name)
             }
         }
-        return loosened
+        for reference in self.check.references {
+            guard var index = reference.index else { continue }
+            for position in index.parts.indices {
+                let key = DefinitionKey(.collation, index.parts[position].collation)
+                if self.check.keys.contains(key) { index.parts[position].collation = BorrowedCollation.name(of: key) }
+            }
+            guard !self.equalRows(in: index, of: reference.parent).isEmpty else { continue }
+            deferral.ambiguousParents.insert(reference.parent.name)
+        }
+        return deferral
     }
 
     /// Rebuilds the indexes, and throws an error if a row violates a constraint now.
-    ///
-    /// - Parameter loosened: The indexes that have to be UNIQUE again.
-    func rebuildAndProve(tightening loosened: [String]) throws(EngineError) {
-        for table in self.tables {
-            // The other indexes of a table without rowids contain its primary key, whose order must be right first.
-            for index in table.indexes {
-                var failure = try self.rebuild(index)
-                if loosened.contains(index.name), let sql = index.sql, sql.hasPrefix(Self.plain) {
-                    failure = try self.violation { () throws(EngineError) in
-                        try self.recreate(index, as: Self.unique, sql.dropFirst(Self.plain.count))
-                    }
-                }
-                if let failure { throw self.duplicates(in: index, of: table, failure) }
+    func rebuildAndProve(after deferral: Deferral?) throws(EngineError) {
+        do throws(EngineError) {
+            for table in self.check.tables {
+                // The other indexes of a table without rowids contain its primary key, whose order must be right first.
+                for index in table.indexes { try self.build(index, of: table) }
+                guard !self.check.keys(of: table).isEmpty else { continue }
+                try self.checkStoredColumns(of: table, computesAgain: deferral != nil)
+                try self.check.checkRows(of: table)
             }
+            for (name, index) in deferral?.droppedIndexes ?? [] {
+                guard let table = self.check.tables.first(where: { $0.name == name }) else {
+                    throw EngineError(
+                        code: FailureCode.error,
+                        message: "the index \(index.name.quoted()) needs the table \(name.quoted()); "
+                            + "drop or rename that only after the REINDEX")
+                }
+                try self.build(index, of: table, isDropped: true)
+            }
+            for table in self.check.tables where !self.check.keys(of: table).isEmpty {
+                try self.checkIntegrity(of: table)
+            }
+            for reference in self.check.references {
+                if deferral?.ambiguousParents.contains(reference.parent.name) == true {
+                    try self.checkBytes(of: reference)
+                }
+                try self.check.check(reference)
+            }
+        } catch {
+            guard Self.isAboutRows(error), deferral == nil else { throw error }
+            throw error.advising("change them between \"BEGIN; PRAGMA defer_reindex\" and \"REINDEX; COMMIT\"")
         }
-        for table in self.tables where self.isAffected(table) {
-            try self.checkStoredColumns(of: table)
-            try self.checkConstraints(of: table)
-        }
-        for table in self.tables { try self.checkForeignKeys(of: table) }
+    }
+
+    /// Returns `true` for a violated constraint, or the error of a function.
+    private static func isAboutRows(_ error: EngineError) -> Bool {
+        error.code & 0xff == FailureCode.constraint || error.code == FailureCode.error && !error.awaitsDefinition
     }
 
     // MARK: Indexes
 
-    /// Returns SQLite's error if rows are equal in a UNIQUE index.
-    private func rebuild(_ index: TableLayout.Index) throws(EngineError) -> EngineError? {
-        try self.violation { () throws(EngineError) in
-            try self.connection.texts(of: "REINDEX main.\(index.name.quoted())")
+    private func build(_ index: TableLayout.Index, of table: TableLayout, isDropped: Bool = false) throws(EngineError) {
+        // SQLite stores the SQL of an index with these words, followed by its name.
+        let creation = isDropped ? index.sql?.replacing("INDEX ", with: "INDEX main.", maxReplacements: 1) : nil
+        do throws(EngineError) {
+            try self.connection.texts(of: creation ?? "REINDEX main.\(index.name.quoted())")
+        } catch {
+            guard error.code & 0xff == FailureCode.constraint else {
+                let (terms, condition) = index.terms
+                throw self.check.locating(error, in: terms.map { "CASE WHEN \(condition) THEN \($0) END" }, of: table)
+            }
+            throw self.check.obstacle(error.code, error.message, self.equalRows(in: index, of: table), of: table)
         }
     }
 
-    private func recreate(_ index: TableLayout.Index, as start: String, _ rest: Substring) throws(EngineError) {
-        try self.connection.texts(of: "DROP INDEX main.\(index.name.quoted())")
-        try self.connection.texts(of: "\(start)main.\(rest)")
-    }
-
-    private func violation(_ body: () throws(EngineError) -> Void) throws(EngineError) -> EngineError? {
-        do throws(EngineError) { try body() } catch {
-            guard error.code & 0xff == FailureCode.constraint else { throw error }
-            return error
-        }
-        return nil
-    }
-
-    private func duplicates(
-        in index: TableLayout.Index, of table: TableLayout, _ failure: EngineError, advises: Bool = true
-    ) -> EngineError {
-        let (expressions, condition) = index.sql.flatMap { SchemaText($0).index } ?? ([], nil)
-        // With a plus, SQLite uses no index, whose order may still be the old one.
-        let terms = index.parts.enumerated().map { position, part in
-            "+(\(expressions.dropFirst(position).first ?? part.column.quoted())) COLLATE \(part.collation.quoted())"
-        }
+    private func equalRows(in index: TableLayout.Index, of table: TableLayout) -> [String] {
+        let (terms, condition) = index.terms
         let values = terms.map { "quote(\($0))" }.joined(separator: " || ', ' || ")
         let row = table.rowName + (index.isPrimaryKey ? "" : " || ' (' || \(values) || ')'")
-        let conditions = terms.map { "\($0) NOT NULL" } + ["(\(condition ?? "1")\n)"]
-        let rows = self.names(
-            "group_concat(\(row), ' and ')", in: table, where: conditions.joined(separator: " AND "),
-            rest: "GROUP BY \(terms.joined(separator: ", ")) HAVING count(*) > 1")
-        return self.obstacle(failure.code, failure.message, rows, of: table, advises: advises)
+        let conditions = ([condition] + terms.map { "\($0) NOT NULL" }).joined(separator: " AND ")
+        return self.check.names(
+            "group_concat(\(row), ' and ')", in: table,
+            where: "\(conditions) GROUP BY \(terms.joined(separator: ", ")) HAVING count(*) > 1")
     }
 
-    // MARK: Constraints
+    // MARK: Rows
 
-    private func isAffected(_ table: TableLayout) -> Bool {
-        !self.keys.isDisjoint(with: SchemaText(table.sql).definitions)
-            || table.indexes.contains { !self.keys.isDisjoint(with: SchemaText($0.sql ?? "").definitions) }
-    }
-
-    private func checkStoredColumns(of table: TableLayout) throws(EngineError) {
-        for check in StoredColumnCheck.all(ofTable: table.name, sql: table.sql, using: self.keys) {
-            guard try !self.connection.texts(of: check.query).isEmpty else { continue }
-            let rows = self.names(table.rowName, in: table, where: check.condition)
-            throw self.obstacle(FailureCode.error, check.problem + ", which an UPDATE computes again", rows, of: table)
-        }
-    }
-
-    private func checkConstraints(of table: TableLayout) throws(EngineError) {
-        let setting = try self.connection.texts(of: "PRAGMA ignore_check_constraints")[0][0]
-        try self.connection.texts(of: "PRAGMA ignore_check_constraints = OFF")
-        defer { _ = try? self.connection.texts(of: "PRAGMA ignore_check_constraints = \(setting)") }
-        let problem = try self.connection.texts(of: "PRAGMA main.integrity_check(\(table.name.quoted()))")[0][0]
-        guard problem != "ok" else { return }
-        let violations =
-            SchemaText(table.sql).checks.map { "NOT \($0)" }
-            + table.columns.filter { $0.isGenerated && $0.isNotNull }.map { "typeof(\($0.name.quoted())) = 'null'" }
-        let rows = self.names(table.rowName, in: table, where: (violations + ["0"]).joined(separator: " OR "))
-        throw self.obstacle(FailureCode.constraint, problem, rows, of: table)
-    }
-
-    /// Checks only the keys that the new versions can break. A program may have turned off the others.
-    private func checkForeignKeys(of table: TableLayout) throws(EngineError) {
-        for key in table.foreignKeys {
-            guard let parent = self.tables.first(where: { sqlite3_stricmp($0.name, key.parent) == 0 }) else { continue }
-            let parentColumns = key.parentColumns.isEmpty ? parent.primaryKey : key.parentColumns
-            guard self.mayChange(key.columns, of: table, inIndex: false) || self.mayChange(parentColumns, of: parent)
-            else { continue }
-            var isViolated = false
-            do throws(ResultCode) {
-                try self.connection.forEachRow(of: "PRAGMA main.foreign_key_check(\(table.name.quoted()))") { row in
-                    if "\(sqlite3_column_int(row, 3))" == key.id { isViolated = true }
+    /// - Parameter computesAgain: Whether to replace the values. The operator's own UPDATE would have compared bytes.
+    private func checkStoredColumns(of table: TableLayout, computesAgain: Bool) throws(EngineError) {
+        for column in StoredColumnCheck.all(ofTable: table.name, sql: table.sql, using: self.check.keys) {
+            if computesAgain {
+                let same = table.columns.filter { !$0.isGenerated }.map { "\($0.name.quoted()) = \($0.name.quoted())" }
+                    .joined(separator: ", ")
+                _ = dqlite_sqlite3_set(self.connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
+                defer { _ = dqlite_sqlite3_set(self.connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1) }
+                do throws(EngineError) {
+                    try self.connection.texts(of: "UPDATE OR ABORT \(table.scan) SET \(same) WHERE \(column.condition)")
+                } catch {
+                    guard Self.isAboutRows(error) else { throw error }
+                    try self.check.forbid(column.condition, in: table, error.code, error.message)
                 }
-            } catch {
-                // SQLite enforces no key of a table whose parent columns are not unique.
-                guard error.value == SQLITE_ERROR else { throw self.connection.error(error) }
             }
-            guard isViolated else { continue }
-            let pairs = zip(parentColumns, key.columns).map {
-                "\"dqlite parent\".\($0.quoted()) = child.\($1.quoted())"
-            }
-            let match = "main.\(parent.name.quoted()) AS \"dqlite parent\" WHERE \(pairs.joined(separator: " AND "))"
-            let conditions = key.columns.map { "\($0.quoted()) NOT NULL" } + ["NOT EXISTS (SELECT 1 FROM \(match))"]
-            let rows = self.names(table.rowName, in: table, as: "child", where: conditions.joined(separator: " AND "))
-            let problem = "FOREIGN KEY constraint failed: rows would have no parent in \(parent.name.quoted())"
-            throw self.obstacle(UInt64(SQLITE_CONSTRAINT | 3 << 8), problem, rows, of: table)
+            try self.check.forbid(column.condition, in: table, FailureCode.error, column.problem)
         }
     }
 
-    /// Returns `true` if the new versions can change the values of columns, or how their unique index compares them.
-    private func mayChange(_ columns: [String], of table: TableLayout, inIndex: Bool = true) -> Bool {
-        func isAmong(_ name: String) -> Bool { columns.contains { sqlite3_stricmp($0, name) == 0 } }
-        if table.columns.contains(where: { $0.isGenerated && isAmong($0.name) }), self.isAffected(table) { return true }
-        return inIndex
-            && table.indexes.contains { index in
-                index.isUnique && index.parts.allSatisfy { isAmong($0.column) }
-                    && index.parts.contains { self.keys.contains(DefinitionKey(.collation, $0.collation)) }
-            }
+    private func checkIntegrity(of table: TableLayout) throws(EngineError) {
+        let problem = try self.connection.texts(of: "PRAGMA main.integrity_check(\(table.name.quoted()))")[0][0]
+        if problem != "ok" { throw self.check.obstacle(FailureCode.constraint, problem, [], of: table) }
     }
 
-    // MARK: Errors
-
-    /// Returns the first texts of a query, and the number of the others. Returns none if the query fails.
-    private func names(
-        _ text: String, in table: TableLayout, as alias: String? = nil, where condition: String, rest: String = ""
-    ) -> [String] {
-        let source = "main.\(table.name.quoted()) \(alias.map { "AS \($0)" } ?? "") NOT INDEXED"
-        var (names, count) = ([String](), 0)
-        try? self.connection.forEachRow(of: "SELECT \(text) FROM \(source) WHERE \(condition) \(rest)") { row in
-            count += 1
-            guard count <= Self.maximumNamedRows, let text = sqlite3_column_text(row, 0) else { return }
-            let name = String(cString: text)
-            names.append(name.count > 200 ? name.prefix(200) + "…" : name)
-        }
-        return names + (count > names.count ? ["and \(count - names.count) more"] : [])
+    /// Keeps a child from getting another parent silently, after its own was renamed or deleted.
+    private func checkBytes(of reference: ConstraintCheck.Reference) throws(EngineError) {
+        let own = reference.key.columns.map { "\($0.quoted()) COLLATE BINARY" }.joined(separator: ", ")
+        let columns = reference.parentColumns.map { $0.quoted() }
+        let parents =
+            "SELECT \(columns.joined(separator: ", ")) FROM \(reference.parent.scan) "
+            + "WHERE \(columns.map { "\($0) NOT NULL" }.joined(separator: " AND "))"
+        try self.check.forbid(
+            "\(reference.hasKey) AND (\(own)) NOT IN (\(parents))", in: reference.child,
+            UInt64(SQLITE_CONSTRAINT | 3 << 8),
+            "FOREIGN KEY constraint failed: \(reference.parent.name.quoted()) had equal rows, so each child must spell "
+                + "the key of its parent exactly")
     }
+}
 
-    private func obstacle(
-        _ code: UInt64, _ problem: String, _ rows: [String], of table: TableLayout, advises: Bool = true
-    ) -> EngineError {
-        let versions = self.keys.sorted().map { key in
-            self.versions.versions[key].map { "version \($0) of \(key)" } ?? "SQLite's own \(key.kind) \(key.name)"
-        }
-        var message = "\(problem); REINDEX cannot use \(versions.prefix(3).joined(separator: " and "))"
-        message +=
-            " with these rows of \(table.name.quoted())" + (rows.isEmpty ? "" : ": " + rows.joined(separator: "; "))
-        if advises { message += "; change them between \"BEGIN; PRAGMA defer_reindex\" and \"REINDEX; COMMIT\"" }
-        return EngineError(code: code, quoting: message.replacingControls(with: " "))
+extension EngineError {
+    fileprivate func advising(_ advice: String) -> EngineError {
+        var error = self
+        error.message += "; " + advice
+        return error
     }
 }

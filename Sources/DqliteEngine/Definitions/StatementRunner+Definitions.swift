@@ -46,6 +46,7 @@ extension StatementRunner {
             try self.update(definitions, on: connection, beforeReindex: traits.contains(.rebuildsIndexes))
         }
         if traits.contains(.mayCommit) { try definitions.checkCommit() }
+        connection.authorizer.keepsTransaction = definitions.isAdopting && !traits.contains(.isTransactionControl)
         guard traits.isSuperset(of: [.isDefinition, .writes]) || self.running.replacement != nil else { return }
         let sql = statement.dumpedTable?.definition ?? statement.sql
         try definitions.checkModule(in: sql)

@@ -18,6 +18,16 @@ struct TableLayout {
         var parts: [(column: String, collation: String)]
         /// The statement that has created it, or `nil` if it belongs to a constraint.
         var sql: String?
+
+        /// Expressions for the parts of its key, and the condition for its rows.
+        var terms: (terms: [String], condition: String) {
+            let (expressions, condition) = self.sql.flatMap { SchemaText($0).index } ?? ([], nil)
+            // With a plus, SQLite uses no index, whose order may still be the old one.
+            let terms = self.parts.enumerated().map { position, part in
+                "+(\(expressions.dropFirst(position).first ?? part.column.quoted())) COLLATE \(part.collation.quoted())"
+            }
+            return (terms, "(\(condition ?? "1")\n)")
+        }
     }
 
     struct ForeignKey {
@@ -36,19 +46,19 @@ struct TableLayout {
     let foreignKeys: [ForeignKey]
 
     /// Returns all tables of a database, except for virtual ones.
-    static func all(on connection: Connection) throws(EngineError) -> [TableLayout] {
-        let objects = try connection.texts(of: "SELECT name, sql, type FROM main.sqlite_schema WHERE rootpage > 0")
+    static func all(in source: any RowSource) throws(EngineError) -> [TableLayout] {
+        let objects = try source.texts(of: "SELECT name, sql, type FROM main.sqlite_schema WHERE rootpage > 0")
         let statements = Dictionary(objects.filter { !$0[1].isEmpty }.map { ($0[0], $0[1]) }) { $1 }
         return try objects.filter { $0[2] == "table" }.map { row throws(EngineError) in
-            try TableLayout(row[0], sql: row[1], statements, on: connection)
+            try TableLayout(row[0], sql: row[1], statements, in: source)
         }
     }
 
-    private init(_ name: String, sql: String, _ statements: [String: String], on connection: Connection)
+    private init(_ name: String, sql: String, _ statements: [String: String], in source: any RowSource)
         throws(EngineError)
     {
         func list(_ pragma: String, of name: String) throws(EngineError) -> [[String]] {
-            try connection.texts(of: "PRAGMA main.\(pragma)(\(name.quoted()))")
+            try source.texts(of: "PRAGMA main.\(pragma)(\(name.quoted()))")
         }
         (self.name, self.sql) = (name, sql)
         self.columns = try list("table_xinfo", of: name).map {
@@ -73,10 +83,23 @@ struct TableLayout {
         self.columns.filter { $0.keyPosition > 0 }.sorted { $0.keyPosition < $1.keyPosition }.map(\.name)
     }
 
+    /// The table in a query that reads all its rows.
+    var scan: String { "main.\(self.name.quoted()) NOT INDEXED" }
+
+    /// The primary key, or a name of the rowid that no column has.
+    private var identity: [String] {
+        let aliases = ["rowid", "_rowid_", "oid"].filter { name in
+            !self.columns.contains { $0.name.lowercased() == name }
+        }
+        return self.primaryKey.isEmpty ? Array(aliases.prefix(1)) : self.primaryKey
+    }
+
+    /// An order in which SQLite reads the rows without sorting them.
+    var order: String { self.identity.map { $0.quoted() }.joined(separator: ", ") }
+
     /// An expression whose text is a condition that finds the row, such as `id = 7`.
     var rowName: String {
-        guard !self.primaryKey.isEmpty else { return "'rowid = ' || _rowid_" }
-        return self.primaryKey.map { "\(($0 + " = ").quoted(with: "'")) || quote(\($0.quoted()))" }
-            .joined(separator: " || ' AND ' || ")
+        let parts = self.identity.map { "\(($0 + " = ").quoted(with: "'")) || quote(\($0.quoted()))" }
+        return parts.isEmpty ? "'a row'" : parts.joined(separator: " || ' AND ' || ")
     }
 }

@@ -92,6 +92,8 @@ final class Authorizer {
     var missingFunctions: [String] = []
     /// Whether a statement that creates or drops an object was compiled, possibly by an extension.
     var hasSeenDefinition = false
+    /// Whether the SQL that an extension runs must leave the transaction alone, because it adopts new definitions.
+    var keepsTransaction = false
     /// Whether SQLite has to skip the last action instead of rejecting the statement.
     private var skipsAction = false
     private var connection: OpaquePointer?
@@ -327,6 +329,14 @@ final class Authorizer {
         // In some builds, this function changes the connection, which other sessions also use for reads.
         ("icu_load_collation", "it changes the connection; only the node itself registers collations"),
         ("lsmode", "clients cannot access the node's files"),
+        // These of SpatiaLite open a path or a URL.
+        ("PROJ_SetDatabasePath", "clients cannot access the node's files"),
+        ("XB_Create", "clients cannot access the node's files"),
+        ("XB_SchemaValidate", "clients cannot access the node's files"),
+        ("Zipfile_DbfN", "clients cannot access the node's files"),
+        ("Zipfile_NumDBF", "clients cannot access the node's files"),
+        ("Zipfile_NumSHP", "clients cannot access the node's files"),
+        ("Zipfile_ShpN", "clients cannot access the node's files"),
         ("sqlite_log", "clients cannot write to the node's log"),
     ]
 
@@ -338,14 +348,29 @@ final class Authorizer {
         ("fsdir", "clients cannot access the node's files"),
         ("zipfile", "clients cannot access the node's files"),
         ("csv", "clients cannot access the node's files"),
+        // SpatiaLite does not mark these as direct-only.
+        ("VirtualDbf", "clients cannot access the node's files"),
+        ("VirtualGeoJSON", "clients cannot access the node's files"),
+        ("VirtualShape", "clients cannot access the node's files"),
+        ("VirtualText", "clients cannot access the node's files"),
+        ("VirtualXL", "clients cannot access the node's files"),
         ("completion", "it belongs to SQLite's shell"),
     ]
+
+    /// The same names, which count as marked if an extension defines them. The authorizer does not see all their uses,
+    /// such as a table that was imported.
+    static let forbidden = Set(
+        Authorizer.functions.map { DefinitionKey(.function, $0.name) }
+            + Authorizer.modules.map { DefinitionKey(.module, $0.name) })
 
     private func allowsTransactionControl(_ action: Int32, _ operation: UnsafePointer<CChar>?) -> Bool {
         let operation = operation.map { String(cString: $0) } ?? ""
         if self.isStateless {
             let name = action == SQLITE_SAVEPOINT && operation == "BEGIN" ? "SAVEPOINT" : operation
             return self.reject("\(name) needs a session, because requests without one run in autocommit mode")
+        }
+        if self.keepsTransaction, !self.isCompiling {
+            return self.reject("after a REINDEX, a function cannot end the transaction or use its savepoints")
         }
         self.findings.isTransactionControl = true
         if operation == "COMMIT" || operation == "RELEASE" { self.findings.mayCommit = true }

@@ -417,20 +417,6 @@ final class Connection {
         if result != SQLITE_DONE { throw ResultCode(result) }
     }
 
-    /// Runs one of the engine's own statements, and returns its rows. NULL is an empty text.
-    @discardableResult func texts(of sql: String) throws(EngineError) -> [[String]] {
-        var rows: [[String]] = []
-        do throws(ResultCode) {
-            try self.forEachRow(of: sql) { row in
-                let texts = (0..<sqlite3_column_count(row)).map { sqlite3_column_text(row, $0) }
-                rows.append(texts.map { $0.map { String(cString: $0) } ?? "" })
-            }
-        } catch {
-            throw self.error(error)
-        }
-        return rows
-    }
-
     /// Runs the engine's own statements.
     ///
     /// - Parameter leniently: Whether SQLite skips the objects of the schema that it cannot read, and reads all of them

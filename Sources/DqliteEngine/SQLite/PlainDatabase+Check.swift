@@ -4,16 +4,17 @@ internal import DqliteProtocol
 extension PlainDatabase {
     /// Checks a database that has no WAL and that nothing changes. Creates no file.
     ///
-    /// - Parameter definitions: Those with which the indexes were built. Without them, the check omits the content of
-    ///   the indexes of the tables that need them.
-    /// - Returns: The functions with SQLite's names with which the indexes do not match their tables.
-    @discardableResult package static func check(
-        _ path: String, interruption: Interruption, definitions: Definitions = .none
-    ) throws(EngineError) -> [DefinitionKey] {
-        let database = try PlainDatabase(
-            path, options: "mode=ro&immutable=1", interruption: interruption, definitions: definitions)
-        try database.check()
-        return database.doubtedFunctions.sorted()
+    /// - Parameters:
+    ///   - definitions: Those with which the indexes were built. Without them, the check omits the content of the
+    ///     indexes of the tables that need them.
+    ///   - mayBeReplaced: Returns whether the application may have its own definition with a name of SQLite. The
+    ///     default accepts the names that a newer SQLite has taken.
+    package static func check(
+        _ path: String, interruption: Interruption, definitions: Definitions = .none,
+        mayBeReplaced: ((DefinitionKey) -> Bool)? = nil
+    ) throws(EngineError) {
+        try PlainDatabase(path, options: "mode=ro&immutable=1", interruption: interruption, definitions: definitions)
+            .check(mayBeReplaced: mayBeReplaced)
     }
 
     /// Throws an error if the database is empty, shortened, or damaged.
@@ -23,11 +24,12 @@ extension PlainDatabase {
     ///
     /// - Returns: `false` if SQLite cannot evaluate the schema. The connection may then have placeholders for
     ///   collations and functions, and must not build indexes.
-    @discardableResult func check() throws(EngineError) -> Bool {
+    @discardableResult func check(mayBeReplaced: ((DefinitionKey) -> Bool)? = nil) throws(EngineError) -> Bool {
         do throws(EngineError) { return try self.checkOnce() } catch {
-            // Without its record, a file does not say whether a name means SQLite's function or an application's.
+            // A file does not say whether a name means SQLite's definition or an application's.
             guard error.code == FailureCode.corrupt, !self.definitions.followsRecord,
-                (try? self.hideCalledFunctionsOfSQLite()) == true, (try? self.checkOnce()) != nil
+                (try? self.hideNamesOfSQLite(mayBeReplaced ?? { !SQLiteVersion.alwaysHas($0) })) == true,
+                (try? self.checkOnce()) != nil
             else { throw error }
             return false
         }

@@ -26,10 +26,10 @@ package final class PlainDatabase {
     private(set) var handle: OpaquePointer?
     let interruption: Interruption
     var definitions: Definitions
-    /// The tables whose indexes ``check()`` could not compare with their rows, as SQL literals.
+    /// The tables whose indexes ``check(mayBeReplaced:)`` could not compare with their rows, as SQL literals.
     var uncheckedTables: Set<String> = []
-    /// The functions with SQLite's names that ``check()`` had to do without.
-    var doubtedFunctions: Set<DefinitionKey> = []
+    /// The names of SQLite that ``check(mayBeReplaced:)`` had to do without.
+    var doubtedNames: Set<DefinitionKey> = []
 
     /// - Parameter options: The query of the file's URI, such as `mode=ro`.
     init(

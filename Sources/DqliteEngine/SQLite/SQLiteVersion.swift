@@ -7,6 +7,24 @@ enum SQLiteVersion {
     /// ``SelfTest``.
     static let minimum: Int32 = 3_040_000
 
+    /// Returns `true` if a usual build of the oldest version has a definition. A later one can take any other name.
+    static func alwaysHas(_ key: DefinitionKey) -> Bool {
+        let names = key.kind == .collation ? "binary nocase rtrim" : self.oldestFunctions
+        return names.split(whereSeparator: \.isWhitespace).contains(key.name[...])
+    }
+
+    private static let oldestFunctions = """
+        -> ->> abs acos acosh asin asinh atan atan2 atanh avg ceil ceiling changes char coalesce cos cosh count
+        cume_dist current_date current_time current_timestamp date datetime degrees dense_rank exp first_value floor
+        format glob group_concat hex ifnull iif instr json json_array json_array_length json_extract json_group_array
+        json_group_object json_insert json_object json_patch json_quote json_remove json_replace json_set json_type
+        json_valid julianday lag last_insert_rowid last_value lead length like likelihood likely ln load_extension log
+        log10 log2 lower ltrim max min mod nth_value ntile nullif percent_rank pi pow power printf quote radians random
+        randomblob rank replace round row_number rtrim sign sin sinh sqlite_compileoption_get sqlite_compileoption_used
+        sqlite_log sqlite_source_id sqlite_version sqrt strftime substr substring subtype sum tan tanh time total
+        total_changes trim trunc typeof unicode unixepoch unlikely upper zeroblob
+        """
+
     static func check() throws(EngineError) {
         try self.check(running: sqlite3_libversion_number(), isThreadSafe: sqlite3_threadsafe() != 0)
     }

@@ -88,7 +88,7 @@ final class RowReader {
     func table(_ name: String, sql: String) throws(EngineError) -> Table {
         let obstacle = try self.create(sql)
         let text = name.quoted(with: "'")
-        let all = try self.database.run("SELECT lower(name) FROM pragma_table_xinfo(\(text))")
+        let all = try self.database.run("SELECT name FROM pragma_table_xinfo(\(text))").map { $0.lowercased() }
         let kinds = obstacle == nil ? "0" : "0, 3"
         var columns = try self.database.run("SELECT name FROM pragma_table_xinfo(\(text)) WHERE hidden IN (\(kinds))")
         let hasRowID = try self.database.number("SELECT wr FROM pragma_table_list(\(text))") == 0

@@ -115,7 +115,8 @@ extension Database {
         guard self.parts.configuration.runsShortReadsOnCaller, let reader = self.takeReader() else { return nil }
         defer { self.returnReader(reader) }
         let connection = reader.connection
-        guard let statement = find(reader), statement.traits.isEmpty, statement.isBrief, statement.hasSmallResult()
+        guard reader.connection.definitions?.isOutdated != true, let statement = find(reader), statement.traits.isEmpty,
+            statement.isBrief, statement.hasSmallResult()
         else { return nil }
         connection.progress.stopFlag = Self.neverStops
         connection.beginMemory()

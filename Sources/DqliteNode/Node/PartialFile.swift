@@ -73,19 +73,20 @@ package final class PartialFile: Sendable {
 
     /// Checks the content, makes it durable, and moves the file to its path, where it replaces an older database.
     ///
-    /// - Parameter definitions: Those with which the indexes were built, as far as they are at hand.
-    /// - Returns: The functions with SQLite's names with which the indexes do not match, such as "the function concat".
+    /// - Parameters:
+    ///   - definitions: Those with which the indexes were built, as far as they are at hand.
+    ///   - recorded: The titles of the definitions in the database's record, or `nil` if it is not known.
     /// - Throws: ``DqliteNodeError``, or `CancellationError` if the task is canceled.
-    @discardableResult package func finish(with definitions: LoadedDefinitions = .none) async throws -> [String] {
-        try await self.finish(checkingWith: try await DqliteNode.blocking { try definitions.get() })
+    package func finish(with definitions: LoadedDefinitions = .none, recorded: Set<String>? = nil) async throws {
+        try await self.finish(checkingWith: try await DqliteNode.blocking { try definitions.get() }, recorded: recorded)
     }
 
-    @discardableResult func finish(checkingWith definitions: Definitions) async throws -> [String] {
+    func finish(checkingWith definitions: Definitions, recorded: Set<String>? = nil) async throws {
         try await DqliteNode.interruptible { interruption in
-            let doubted: [DefinitionKey]
             do throws(EngineError) {
-                doubted = try PlainDatabase.check(
-                    self.temporaryPath, interruption: interruption, definitions: definitions)
+                try PlainDatabase.check(
+                    self.temporaryPath, interruption: interruption, definitions: definitions
+                ) { recorded?.contains($0.description) ?? true }
             } catch {
                 throw DqliteNodeError(
                     .backup, "the copy has failed its check, so \(self.path) was not written: \(error.message)")
@@ -98,7 +99,6 @@ package final class PartialFile: Sendable {
                 let parent = self.path.lastIndex(of: "/").map { String(self.path[...$0]) } ?? "."
                 try SnapshotFiles.syncDirectory(parent)
             }
-            return doubted.map(\.description)
         }
     }
 

@@ -1,4 +1,5 @@
 import DqliteClient
+import DqliteNode
 import DqliteTesting
 import TestSupport
 import Testing
@@ -74,7 +75,7 @@ import Testing
                 }
                 problems.formUnion(seen)
             }
-            #expect(problems == ["UNIQUE", "CHECK", "FOREIGN", "the"] && fits.count { $0 } > 5)
+            #expect(problems == ["UNIQUE", "CHECK", "FOREIGN"] && fits.count { $0 } > 5)
         }
     }
 
@@ -163,7 +164,8 @@ import Testing
     @Test func repairAlsoRunsWhereNoVersionChanges() async throws {
         try await SampleDefinitions.withNode(version: 3) { cluster in
             let repair = """
-                ; BEGIN; PRAGMA defer_reindex; DELETE FROM tag WHERE name = 'eclair' COLLATE "new sorted"; REINDEX; COMMIT
+                ; BEGIN; PRAGMA defer_reindex;
+                DELETE FROM tag WHERE name = 'eclair' COLLATE "new sorted"; REINDEX; COMMIT
                 """
             try await cluster.withClient { client throws in
                 #expect(try await client.withConnection { try await $0.failure(of: Self.tags + repair) } == "")
@@ -172,13 +174,77 @@ import Testing
         }
     }
 
-    @Test func updateComputesStoredColumnsAgain() async throws {
-        let more = "; CREATE TABLE s (a, b AS (fold(a)) STORED); INSERT INTO s VALUES ('x'), ('É')"
+    @Test func repairComputesStoredColumnsAgain() async throws {
+        let more = """
+            ; CREATE TABLE s (a COLLATE sorted, b AS (fold(a)) STORED, c AS (a = 'e') STORED);
+            CREATE INDEX s_b ON s (b); CREATE TRIGGER r AFTER UPDATE ON s BEGIN DELETE FROM tag; END;
+            INSERT INTO s VALUES ('x'), ('é')
+            """
         try await self.withTags(and: more) { _, connection throws in
             #expect(try await connection.failure(of: "REINDEX").contains(#"rows of "s": rowid = 2; change"#))
-            let repair = "BEGIN; PRAGMA defer_reindex; UPDATE s SET a = a; REINDEX; COMMIT"
+            let repair = "BEGIN; PRAGMA defer_reindex; REINDEX; COMMIT"
             #expect(try await connection.failure(of: repair) == "")
-            #expect(try await connection.texts("SELECT b FROM s") == ["x", "É"])
+            #expect(try await connection.texts("SELECT b || c FROM s ORDER BY b") == ["e1", "x0"])
+            #expect(try await connection.texts("SELECT count(*) FROM tag") == ["3"])
+        }
+    }
+
+    @Test func childOfRenamedParentGetsNoOtherOne() async throws {
+        let more = """
+            , ('eclair', 2); CREATE TABLE c (id INTEGER PRIMARY KEY, tag REFERENCES tag ON UPDATE CASCADE);
+            INSERT INTO c VALUES (1, 'éclair'), (2, 'Éclair'), (3, 'eclair')
+            """
+        try await self.withTags(and: more) { _, connection in
+            let rename = "BEGIN; PRAGMA defer_reindex; UPDATE tag SET name = 'cake' WHERE name = 'éclair'; REINDEX"
+            let failure = try await connection.failure(of: rename)
+            #expect(failure.contains("of its parent exactly") && failure.hasSuffix(#""c": id = 2"#), "\(failure)")
+            #expect(try await connection.failure(of: "UPDATE c SET tag = 'cake' WHERE id = 2; REINDEX; COMMIT") == "")
+            #expect(try await connection.texts("SELECT tag FROM c") == ["cake", "cake", "eclair"])
+        }
+    }
+
+    @Test(arguments: ["CREATE INDEX i ON t (fold(a)) WHERE a > 'a'", "ALTER TABLE t ADD b CHECK (fold(a) > '')"])
+    func rowForWhichTheFunctionThrowsIsNamed(_ use: String) async throws {
+        try await SampleDefinitions.withNode { cluster in
+            let schema = "CREATE TABLE t (a, rowid); INSERT INTO t (a) VALUES ('b'), ('boom'), ('c'); " + use
+            #expect(try await cluster.withClient { try await $0.failure(of: schema) } == "")
+            try await cluster.restart(1, version: nil) {
+                $0.functions = [
+                    DqliteFunction("fold", version: 2, isDeterministic: true) { (text: String) in
+                        guard text != "boom" else { throw CancellationError() }
+                        return text
+                    }
+                ]
+            }
+            try await cluster.withClient { client in
+                let failure = try await client.failure(of: "REINDEX")
+                #expect(failure.hasPrefix("fold: ") && failure.contains(#""t": _rowid_ = 2; change"#), "\(failure)")
+                try await client.withTransaction {
+                    try await $0.execute("PRAGMA defer_reindex; DELETE FROM t WHERE _rowid_ = 2; REINDEX")
+                }
+                #expect(try await client.texts("SELECT 1 FROM sqlite_schema WHERE instr(sql, 'fold')") == ["1"])
+            }
+        }
+    }
+
+    @Test(arguments: [
+        "CREATE TABLE c (a CHECK (fold(a) = 'a')); INSERT INTO c VALUES ('A')",
+        "CREATE TABLE p (a COLLATE sorted UNIQUE); CREATE TABLE c (a REFERENCES p (a)); "
+            + "INSERT INTO p VALUES ('a'); INSERT INTO c VALUES ('A')",
+    ])
+    func importAdoptsNoVersionThatItsRowsViolate(_ sql: String) async throws {
+        try await withTemporaryDirectoryAsync { folder in
+            #expect(try PlainDefinitions(path: folder + "/app.db").run(sql).failure == "")
+            for version in [1, 3] {
+                try await SampleDefinitions.withNode(version: version) { cluster in
+                    try await cluster.withClient { client in
+                        try await client.importDatabase(named: "test", from: folder + "/app.db", replacing: true)
+                        let failure = try await client.failure(of: "INSERT INTO c VALUES ('a')")
+                        #expect(version == 1 ? failure.isEmpty : failure.contains("was not checked"), "\(failure)")
+                        #expect(try await client.failure(of: "REINDEX").contains("rowid = 1") == (version == 3))
+                    }
+                }
+            }
         }
     }
 

@@ -26,6 +26,10 @@
                 void needed(void *data, sqlite3 *db, int encoding, const char *name) {
                     sqlite3_create_collation(db, name, SQLITE_UTF8, 0, same);
                 }
+                void run(sqlite3_context *context, int count, sqlite3_value **values) {
+                    const char *sql = (const char *)sqlite3_value_text(values[0]);
+                    sqlite3_result_int(context, sqlite3_exec(sqlite3_context_db_handle(context), sql, 0, 0, 0));
+                }
                 // A module whose tables have one row. With data, it has the mark, and 2 makes it need an argument.
                 static int connect(sqlite3 *db, void *data, int count, const char *const *words, sqlite3_vtab **table,
                                    char **error) {
@@ -176,6 +180,27 @@
                         try await client.execute("CREATE VIRTUAL TABLE w USING open (a)")
                         #expect(try await client.texts("SELECT * FROM w, open") == ["secret"])
                     }
+                }
+            }
+        }
+
+        @Test func functionCannotCommitWithoutTheProof() async throws {
+            try await withTemporaryDirectoryAsync { folder in
+                let more = #"sqlite3_create_function(db, "run", 1, SQLITE_UTF8, 0, run, 0, 0);"#
+                let paths = try [2, 3].map { try Self.library(in: folder, factor: $0, more: more) }
+                try await self.withClient([paths[0]]) { cluster, client in
+                    // The record also gets the definitions of the SQL that a function runs.
+                    try await client.withTransaction {
+                        try await $0.execute("SELECT run('CREATE TABLE t (a); CREATE INDEX i ON t (scale(a))')")
+                    }
+                    try await client.execute("INSERT INTO t VALUES (1)")
+                    try await cluster.restart(1, version: nil) { $0.extensions = [.init(path: paths[1])] }
+                    for start in ["REINDEX", "PRAGMA defer_reindex"] {
+                        let script = "BEGIN; \(start); SELECT run('COMMIT'); ROLLBACK"
+                        #expect(try await client.withConnection { try await $0.failure(of: script) } == "")
+                    }
+                    try await cluster.restart(1, version: nil) { $0.extensions = [.init(path: paths[0])] }
+                    #expect(try await client.texts("PRAGMA integrity_check") == ["ok"])
                 }
             }
         }

@@ -1,6 +1,7 @@
 import Dqlite
 import DqliteRaft
 import DqliteTesting
+import Foundation
 import NodeProcess
 import TestSupport
 import Testing
@@ -16,11 +17,17 @@ import Testing
     /// With these, 'ab' and 'ac' are equal in each index, and with SQLite's own, they are not.
     private static func functions(_ version: Int) -> [DqliteFunction] {
         let first: @Sendable (String) -> String = { String($0.prefix(1)) + "\(version)" }
-        return ["lower", "trim"].map { DqliteFunction($0, version: version, isDeterministic: true, first) } + [
-            DqliteFunction("like", version: version, isDeterministic: true) { (_: String, text: String) in first(text)
-            },
-            DqliteFunction("total", version: version, isDeterministic: true) { (text: String, _: Int) in first(text) },
-        ]
+        return ["lower", "trim", "soundex"].map { DqliteFunction($0, version: version, isDeterministic: true, first) }
+            + [
+                DqliteFunction("like", version: version, isDeterministic: true) { (_: String, text: String) in
+                    first(text)
+                },
+                DqliteFunction("soundex", version: version, isDeterministic: true) { (text: String, _: Int) in
+                    first(text)
+                },
+                DqliteFunction("total", version: version, isDeterministic: true) { (text: String, _: Int) in first(text)
+                },
+            ]
     }
 
     private static func schema(_ call: String) -> String {
@@ -63,6 +70,7 @@ import Testing
                 }
             }
             try await self.restart(cluster, version: 1)
+            #expect(try await self.failure(cluster, "VACUUM") == "")
             #expect(try await self.failure(cluster, "INSERT INTO t VALUES ('ac')").hasPrefix("UNIQUE"))
             #expect(try await cluster.withClient { try await $0.texts("PRAGMA integrity_check") } == ["ok"])
         }
@@ -134,14 +142,15 @@ import Testing
         }
     }
 
-    @Test(arguments: ["lower(a)", "total(a, 1)"], [1, nil])
+    /// Like a name of a newer version, `soundex` is only in some libraries, such as Debian's.
+    @Test(arguments: ["soundex(a)", "soundex(a, 1)"], [1, nil])
     func backupOfCommandLineIsImportedWithoutTheFunction(_ call: String, _ later: Int?) async throws {
         try await withTemporaryDirectoryAsync { folder in
             try await self.withNode(version: 1) { cluster in
                 #expect(try await self.failure(cluster, Self.schema(call)) == "")
                 let members = cluster.addresses[0].description
                 let result = try await Tool.run(["backup", "--members", members, "test", folder + "/copy.db"])
-                #expect(result.status == 0 && result.errors.contains("some indexes do not match"), "\(result)")
+                #expect(result.status == 0 && result.errors == "", "\(result)")
             }
             let result = try await Tool.run(["import", "--data-dir", folder + "/data", "test", folder + "/copy.db"])
             #expect(result.status == 0 && result.errors.contains("was imported without the function"), "\(result)")
@@ -149,10 +158,28 @@ import Testing
                 let insert = "INSERT INTO t VALUES ('ac')"
                 #expect(try await self.failure(cluster, insert).contains("run REINDEX"))
                 // SQLite's own function cannot take two arguments.
-                let isPossible = later != nil || call == "lower(a)"
+                let isPossible =
+                    later != nil
+                    || call == "soundex(a)" && (try? PlainDefinitions().run("SELECT soundex(1)").failure) == ""
                 #expect(try await self.failure(cluster, "REINDEX").isEmpty == isPossible)
                 let failure = try await self.failure(cluster, insert)
                 #expect(later != nil ? failure.hasPrefix("UNIQUE") : failure.isEmpty == isPossible, "\(failure)")
+            }
+        }
+    }
+
+    @Test func commandLineSavesAndImportsAnotherNOCASE() async throws {
+        try await withTemporaryDirectoryAsync { folder in
+            let nocase = DqliteCollation("nocase") { $0.lowercased() }
+            try await DqliteTestCluster.with(nodes: 1, configure: { $0.collations = [nocase] }) { cluster throws in
+                let sql = "CREATE TABLE t (a COLLATE nocase UNIQUE); INSERT INTO t VALUES ('Éa'), ('éb'), ('Éc'), ('ä')"
+                #expect(try await self.failure(cluster, sql) == "")
+                let members = cluster.addresses[0].description
+                #expect(try await Tool.run(["backup", "--members", members, "test", folder + "/copy.db"]).errors == "")
+            }
+            try await DqliteTestCluster.with(nodes: 1, configure: { $0.collations = [nocase] }) { cluster in
+                try await cluster.withClient { try await $0.importDatabase(named: "test", from: folder + "/copy.db") }
+                #expect(try await self.failure(cluster, "INSERT INTO t VALUES ('éA')").hasPrefix("UNIQUE"))
             }
         }
     }
@@ -170,8 +197,13 @@ import Testing
             configuration.functions = Self.functions(1)
             try await DqliteNode(configuration: configuration, logger: DqliteTestCluster.quiet)
                 .importDatabase("test", from: node.oracle)
+            // The node writes the checksums with its first checkpoint.
+            try await self.withNode(version: 1, { $0.dataDirectory = node.directory }) { cluster throws in
+                #expect(try await self.failure(cluster, "INSERT INTO plain VALUES (1)") == "")
+            }
+            try FileManager.default.copyItem(atPath: node.file, toPath: folder + "/copy")
             let index = "PRAGMA writable_schema = ON; SELECT rootpage FROM sqlite_schema WHERE name = 'i'"
-            try node.flip(page: try #require(Int(PlainDefinitions(path: node.oracle).run(index).rows[0])))
+            try node.flip(page: try #require(Int(PlainDefinitions(path: folder + "/copy").run(index).rows[0])))
             let (file, report, _) = try node.salvage()
             #expect(
                 try PlainSQLite.rows(in: file, "SELECT a FROM t UNION SELECT a FROM c") == ["ab", "xy"], "\(report)")

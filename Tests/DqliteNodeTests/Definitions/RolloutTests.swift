@@ -155,6 +155,25 @@ import Testing
         }
     }
 
+    /// The DELETE needs the old version, with which the two rows differ. The tenant has no old leader anymore.
+    @Test func migrationsBeforeTheReindexRunToo() async throws {
+        @Sendable func configure(_ version: Int) -> @Sendable (inout DqliteConfiguration) -> Void {
+            { SampleDefinitions.configure(&$0.node, version) }
+        }
+        let all = ["CREATE TABLE t (a COLLATE sorted UNIQUE)", "DELETE FROM t WHERE a = 'é'", "REINDEX"]
+            .enumerated().map { DqliteMigration("\($0)", sql: $1) }
+        let (old, new) = (DqliteMigrations([all[0]]), DqliteMigrations(all))
+        try await DqliteTestCluster.withDatabases(migrations: old, configure: configure(1)) { cluster in
+            try await cluster.database(1).execute("INSERT INTO t VALUES ('e'), ('é')")
+            try await cluster.database(1).database(named: "tenant", migrations: old).execute(
+                "INSERT INTO t VALUES ('é')")
+            try await cluster.deploy(migrations: new, configure: configure(3))
+            #expect(try await cluster.database(1).texts("SELECT a FROM t WHERE a = 'é'") == ["e"])
+            let tenant = try await cluster.database(1).database(named: "tenant", migrations: new)
+            #expect(try await tenant.texts("SELECT a FROM t") == [])
+        }
+    }
+
     @Test func migrationWithUnknownNameStillFails() async throws {
         try await DqliteTestCluster.withDatabases(configure: Self.configure(1)) { cluster in
             let migrations = DqliteMigrations([DqliteMigration("1", sql: "CREATE TABLE t (a COLLATE bakward)")])

@@ -144,7 +144,7 @@ struct VersionTests {
             (.command, [1, 9, 0, 0, 0, 0, 0, 0]), (.command, try CheckpointCommand(name: "a").dqliteBytes()),
             (.command, try partial.dqliteBytes()), (.command, try misnamed.dqliteBytes()),
             (.command, try frames.dqliteBytes() + [UInt8](repeating: 0, count: 8)),
-            (.configuration, [5] + Configuration().encoded().dropFirst()),
+            (.configuration, [6] + Configuration().encoded().dropFirst()),
         ]
         let known = try frames.dqliteBytes()
         let recorded = RecordedLog()
@@ -181,7 +181,7 @@ struct VersionTests {
                 files = []
                 let log = try Log(directory: path + "/log")
                 defer { log.close() }
-                try log.save(StoredConfiguration(index: LogIndex(1), data: [5, 0, 0, 0, 0, 0, 0, 0]))
+                try log.save(StoredConfiguration(index: LogIndex(1), data: [6, 0, 0, 0, 0, 0, 0, 0]))
             } else if name == "installing/record" {
                 try FileManager.default.createDirectory(
                     atPath: path + "/installing", withIntermediateDirectories: false)
@@ -204,6 +204,6 @@ struct VersionTests {
 
     @Test func programPrintsVersions() async throws {
         let text = try await Tool.run(["--version"]).output
-        #expect(text.wholeMatch(of: /dqlite \d+\.\d+\.\d+\S*\nformats 1 to 4\nSQLite 3\.\d+\.\d+\n/) != nil)
+        #expect(text.wholeMatch(of: /dqlite \d+\.\d+\.\d+\S*\nformats 1 to 5\nSQLite 3\.\d+\.\d+\n/) != nil)
     }
 }

@@ -55,6 +55,9 @@ def main() -> None:
             expected = plain(script + QUERY)
             assert expected.count(":") > 10 and expected in replicated(QUERY), "the places differ from plain SQLite's"
             node.start()
+        for sql in (f"CREATE VIRTUAL TABLE file USING VirtualText('{__file__}', 'UTF-8')", "SELECT Zipfile_NumSHP('')"):
+            result = subprocess.run([program, "sql", "--members", members, "map", sql], capture_output=True, text=True)
+            assert "node's files" in result.stderr or "unsafe for the SQL of clients" in result.stderr, result.stderr
         assert "ok" in replicated("PRAGMA integrity_check")
     print("SpatiaLite gives the results of plain SQLite through a failover.")
 
