@@ -55,6 +55,7 @@ struct Tenants {
                 tenant = Tenant(name: tenant.name, rows: 1 + random.below(400))
                 try await self.importFile(of: tenant)
             }
+            if number % 4 == 2 { try await self.reindex(tenant) }
             try await self.check(tenant)
             tenants.append(tenant)
             self.run.tally.record(.tenant)
@@ -66,6 +67,15 @@ struct Tenants {
     private func create(_ tenant: Tenant) async throws {
         try await self.run.tally.retrying {
             _ = try await self.client.database(named: tenant.name).execute(DqliteQuery(unsafeSQL: tenant.creation))
+        }
+    }
+
+    /// Takes the steps with which a database adopts new definitions. Its connection loads the extension again for them.
+    private func reindex(_ tenant: Tenant) async throws {
+        try await self.run.tally.retrying {
+            try await self.client.database(named: tenant.name).withTransaction {
+                _ = try await $0.execute("PRAGMA defer_reindex; REINDEX")
+            }
         }
     }
 

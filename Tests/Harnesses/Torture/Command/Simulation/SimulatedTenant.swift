@@ -27,17 +27,20 @@ struct SimulatedTenant {
 
     mutating func run() async throws {
         // The first tenant writes rarely, so snapshots begin long before the checkpoints of the others.
-        let calm = Duration.seconds(self.random.pick(self.hasIndex ? [1, 2, 6] : [2, 6, 20]))
+        var calm = Duration.seconds(self.random.pick([2, 6, 20]))
+        if self.hasIndex, self.cluster.plan.lanes.contains([.release]) { calm = .milliseconds(500) }
         while !self.cluster.run.isOver {
             try await self.step()
             if self.hasIndex { await self.checkIndex() }
             _ = await self.read()
             try await self.cluster.run.rest(self.random.duration(upTo: calm))
         }
+        // The second check sees the result of a REINDEX.
+        for _ in 0..<2 where self.hasIndex { await self.checkIndex() }
     }
 
     /// Leaders without clients lack the definitions of the index, and refuse the changes.
-    private var hasIndex: Bool { self.cluster.plan.firstVersion == nil && self.name == "tenant-3.db" }
+    private var hasIndex: Bool { self.cluster.plan.firstVersion ?? 4 >= 4 && self.name == "tenant-3.db" }
 
     /// Checks that the leader's definitions fit the index, unless it refuses them. Then it may rebuild the index.
     private mutating func checkIndex() async {

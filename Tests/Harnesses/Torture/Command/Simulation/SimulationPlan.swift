@@ -73,7 +73,12 @@ struct SimulationPlan: Sendable {
 
         let lanes = random.some(of: Self.lanes, percent: isLong ? 60 : risksData ? 45 : 80)
         let hasData = isLong ? random.chance(60) : risksData
-        self.lanes = (lanes + (hasData ? [Self.laneOfData] : [])).map { random.some(of: $0, percent: 75) }
+        // Before version 4, several damaged nodes give up their votes at once, which chance alone would rarely reach.
+        let damagesOldNodes = position == 9
+        let laneOfData = damagesOldNodes ? [.spreadDamage] : Self.laneOfData
+        // A new version matters only after a tenant has built its index, so some seeds bring many.
+        let releases: [[Fault.Kind]] = position % 8 == 5 ? [[.release]] : []
+        self.lanes = (lanes + releases + (hasData ? [laneOfData] : [])).map { random.some(of: $0, percent: 75) }
         let loads = random.some(of: Load.allCases, percent: isLong || duration != nil ? 100 : ordeal == nil ? 50 : 25)
         let needed: Load? =
             ordeal == .lastingFault ? .reads : ordeal == .badDaysOfBackup ? .ledger : risksData ? .marks : nil
@@ -83,7 +88,8 @@ struct SimulationPlan: Sendable {
         self.longestFault = .seconds(isLong ? 30 : random.pick([2, 4, 6]))
         self.pace = random.pick(isLong ? [60, 150, 400] : [150, 400, 1000])
 
-        self.firstVersion = ordeal == .lostDatabase ? nil : random.pick([nil, nil, nil, nil, nil, 3, 3, 2])
+        let firstVersion: UInt8? = random.pick([nil, nil, nil, nil, nil, 4, 3, 2])
+        self.firstVersion = damagesOldNodes ? 3 : ordeal == .lostDatabase || !releases.isEmpty ? nil : firstVersion
         self.tenantSize = random.pick([
             100_000, isLong ? 6_000_000 : 100_000, 1_000_000, risksData ? 6_000_000 : 300_000,
         ])
