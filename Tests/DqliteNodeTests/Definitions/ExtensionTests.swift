@@ -150,8 +150,10 @@
         private func withClient(_ paths: [String], _ body: (DqliteTestCluster, DqliteClient) async throws -> Void)
             async throws
         {
-            try await DqliteTestCluster.with(nodes: 1, configure: { $0.extensions = paths.map { .init(path: $0) } }) {
-                cluster in try await cluster.withClient { try await body(cluster, $0) }
+            try await DqliteTestCluster.with(nodes: 1) {
+                $0.extensions = paths.map { .init(path: $0) }
+            } _: { cluster in
+                try await cluster.withClient { try await body(cluster, $0) }
             }
         }
 

@@ -137,7 +137,9 @@ import Testing
 
     /// A node of an older release would use SQLite's function.
     @Test func clusterOfVersion4KeepsTheNamesOfSQLite() async throws {
-        try await self.withNode(version: 1, { $0.newestVersion = ClusterVersion(rawValue: 4) }) { cluster throws in
+        try await self.withNode(version: 1) {
+            $0.newestVersion = ClusterVersion(rawValue: 4)
+        } _: { cluster throws in
             #expect(try await self.failure(cluster, Self.schema("lower(a)")).contains("raise the version"))
         }
     }
@@ -154,7 +156,9 @@ import Testing
             }
             let result = try await Tool.run(["import", "--data-dir", folder + "/data", "test", folder + "/copy.db"])
             #expect(result.status == 0 && result.errors.contains("was imported without the function"), "\(result)")
-            try await self.withNode(version: later, { $0.dataDirectory = folder + "/data" }) { cluster in
+            try await self.withNode(version: later) {
+                $0.dataDirectory = folder + "/data"
+            } _: { cluster in
                 let insert = "INSERT INTO t VALUES ('ac')"
                 #expect(try await self.failure(cluster, insert).contains("run REINDEX"))
                 // SQLite's own function cannot take two arguments.
@@ -198,7 +202,9 @@ import Testing
             try await DqliteNode(configuration: configuration, logger: DqliteTestCluster.quiet)
                 .importDatabase("test", from: node.oracle)
             // The node writes the checksums with its first checkpoint.
-            try await self.withNode(version: 1, { $0.dataDirectory = node.directory }) { cluster throws in
+            try await self.withNode(version: 1) {
+                $0.dataDirectory = node.directory
+            } _: { cluster throws in
                 #expect(try await self.failure(cluster, "INSERT INTO plain VALUES (1)") == "")
             }
             try FileManager.default.copyItem(atPath: node.file, toPath: folder + "/copy")

@@ -1,4 +1,4 @@
-"""Deploys the releases of `torture release-copy`, and compares each copy with plain SQLite. Use scripts/test-rollout."""
+"""Deploys the releases of `torture release-copy`, and compares each copy with plain SQLite. See test-rollout."""
 
 import sqlite3
 import subprocess

@@ -28,7 +28,7 @@ struct SimulatedTenant {
     mutating func run() async throws {
         // The first tenant writes rarely, so snapshots begin long before the checkpoints of the others.
         var calm = Duration.seconds(self.random.pick([2, 6, 20]))
-        if self.hasIndex, self.cluster.plan.lanes.contains([.release]) { calm = .milliseconds(500) }
+        if self.meetsReleases { calm = .milliseconds(500) }
         while !self.cluster.run.isOver {
             try await self.step()
             if self.hasIndex { await self.checkIndex() }
@@ -41,6 +41,9 @@ struct SimulatedTenant {
 
     /// Leaders without clients lack the definitions of the index, and refuse the changes.
     private var hasIndex: Bool { self.cluster.plan.firstVersion ?? 4 >= 4 && self.name == "tenant-3.db" }
+
+    /// Such a tenant keeps its index for long, and checks it often.
+    private var meetsReleases: Bool { self.hasIndex && self.cluster.plan.lanes.contains([.release]) }
 
     /// Checks that the leader's definitions fit the index, unless it refuses them. Then it may rebuild the index.
     private mutating func checkIndex() async {
@@ -68,7 +71,7 @@ struct SimulatedTenant {
     private mutating func step() async throws {
         self.lastVersion += 1
         let (client, name, version) = (self.client, self.name, self.lastVersion)
-        switch self.random.below(10) {
+        switch self.random.below(self.meetsReleases ? 100 : 10) {
         case 0: await self.change(to: 0, .deletedTenant) { try await client.deleteDatabase(named: name) }
         case 1:
             let file = "\(self.cluster.directory)/import-\(name)"
