@@ -123,15 +123,15 @@ let package = Package(
         .target(
             name: "DqliteEngine",
             dependencies: [
-                "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteSQL",
+                "CChecksum", "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteSQL",
                 "DqliteThreads", "DqliteWire",
             ],
             swiftSettings: settings),
         .target(
             name: "DqliteNode",
             dependencies: [
-                "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteLogging", "DqliteMembership", "DqliteProtocol",
-                "DqliteRaft", "DqliteThreads", "DqliteTransport", "DqliteValues", "DqliteWire",
+                "CChecksum", "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteLogging", "DqliteMembership",
+                "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteTransport", "DqliteValues", "DqliteWire",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "AsyncHTTPClient", package: "async-http-client", condition: withS3),
                 .product(name: "Crypto", package: "swift-crypto", condition: withS3),
@@ -188,9 +188,8 @@ let package = Package(
         .target(
             name: "DqliteClient",
             dependencies: [
-                "DqliteFraming", "DqliteLogging", "DqliteMembership", "DqliteProtocol", "DqliteSQL", "DqliteTransport",
-                "DqliteValues",
-                "DqliteWire",
+                "DqliteFraming", "DqliteLogging", "DqliteMembership", "DqliteProtocol", "DqliteSQL", "DqliteThreads",
+                "DqliteTransport", "DqliteValues", "DqliteWire",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -295,13 +294,16 @@ let package = Package(
             ],
             path: "Tests/Harnesses/Crash", swiftSettings: settings),
         .target(
+            name: "Crowd", dependencies: ["DqliteClient"], path: "Tests/Harnesses/Support/Crowd",
+            swiftSettings: settings),
+        .target(
             name: "TortureChecks", dependencies: ["CSQLite", "TestSupport"], path: "Tests/Harnesses/Torture/Checks",
             swiftSettings: settings),
         .executableTarget(
             name: "torture",
             dependencies: [
                 "Dqlite", "DqliteFraming", "DqliteNode", "DqliteProtocol", "DqliteRaft", "NodeProcess", "TestSupport",
-                "TortureChecks",
+                "Crowd", "TortureChecks",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -321,7 +323,8 @@ let package = Package(
         .executableTarget(
             name: "soak",
             dependencies: [
-                "BenchmarkSupport", "DqliteClient", "DqliteProtocol", "NodeProcess", "SoakChecks", "TestSupport",
+                "BenchmarkSupport", "Crowd", "DqliteClient", "DqliteProtocol", "NodeProcess", "SoakChecks",
+                "TestSupport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
@@ -444,7 +447,8 @@ let package = Package(
         .testTarget(
             name: "DqliteSQLTests", dependencies: ["CSQLite", "DqliteSQL", "TestSupport"], exclude: ["statements.txt"],
             swiftSettings: settings),
-        .testTarget(name: "DqliteThreadsTests", dependencies: ["DqliteThreads"], swiftSettings: settings),
+        .testTarget(
+            name: "DqliteThreadsTests", dependencies: ["DqliteThreads", "TestSupport"], swiftSettings: settings),
         .testTarget(
             name: "DqliteLogTests",
             dependencies: [
@@ -473,7 +477,7 @@ let package = Package(
         .testTarget(
             name: "DqliteTests",
             dependencies: [
-                "CSQLite", "Dqlite", "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol",
+                "CSQLite", "Crowd", "Dqlite", "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol",
                 "DqliteServerStores", "DqliteTesting", "DqliteWire", "TestSupport",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),

@@ -42,12 +42,14 @@ struct CopyBenchmark {
             case "closure": { try await Payment().run(in: database, options: .sharingCommits) }
             case "waiting-closure": { try await Payment().run(in: database, options: .defaults) }
             case "batch": { try await Payment().runBatch(in: database) }
-            case "select": { try await self.select(on: remote) }
+            case "optimistic": { try await Payment().runOptimistically(in: database) }
+            case "select", "select-on-loop": { try await self.select(on: remote) }
             default: throw Failure(line: line)
             }
-        _ = try await self.count(operation, tasks: tasks, for: .seconds(seconds / 10))
+        let executor = words[0] == "select-on-loop" ? remote.taskExecutor : nil
+        _ = try await self.count(operation, tasks: tasks, on: executor, for: .seconds(seconds / 10))
         let (began, processor) = (ContinuousClock.now, ProcessFigures.ownProcessorTime())
-        let count = Double(try await self.count(operation, tasks: tasks, for: .seconds(seconds)))
+        let count = Double(try await self.count(operation, tasks: tasks, on: executor, for: .seconds(seconds)))
         let (time, used) = (ContinuousClock.now - began, ProcessFigures.ownProcessorTime() - processor)
         // Flushing all streams would wait for the thread that reads the input.
         try FileHandle.standardOutput.write(contentsOf: Data("\(count / time.inSeconds) \(used / count * 1e6)\n".utf8))
@@ -62,12 +64,13 @@ struct CopyBenchmark {
     }
 
     private static func count(
-        _ operation: @escaping @Sendable () async throws -> Void, tasks: Int, for time: Duration
+        _ operation: @escaping @Sendable () async throws -> Void, tasks: Int, on executor: (any TaskExecutor)?,
+        for time: Duration
     ) async throws -> Int {
         let end = ContinuousClock.now + time
         return try await withThrowingTaskGroup(of: Int.self) { group in
             for _ in 0..<tasks {
-                group.addTask {
+                group.addTask(executorPreference: executor) {
                     var count = 0
                     repeat {
                         try await operation()

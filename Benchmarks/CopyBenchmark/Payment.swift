@@ -33,6 +33,14 @@ struct Payment {
         }
     }
 
+    /// Reads first, because such a transaction cannot read its own writes.
+    func runOptimistically(in database: DqliteDatabase) async throws {
+        try await database.withOptimisticTransaction { snapshot, writes in
+            _ = try await snapshot.value(self.select, as: Int.self)
+            for query in [self.update] + self.rest { writes.add(query) }
+        }
+    }
+
     func runBatch(in database: DqliteDatabase) async throws {
         var batch = DqliteBatch()
         batch.add(self.update, requiringChanges: 1)

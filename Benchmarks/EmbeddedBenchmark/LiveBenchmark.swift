@@ -16,6 +16,10 @@ struct LiveBenchmark {
         case latency
         /// Inserts with and without observers of other tables.
         case observers
+        /// Inserts beside observers of the same table.
+        case inboxes
+        /// More transactions than the copies can run.
+        case overload
     }
 
     private typealias Instant = ContinuousClock.Instant
@@ -50,6 +54,8 @@ struct LiveBenchmark {
             case .select: try await benchmark.compareSelects(with: EmbeddedBenchmark.plainSubject(in: directory))
             case .latency: try await benchmark.compareLatency()
             case .observers: try await benchmark.compareInserts()
+            case .inboxes: try await InboxBenchmark(copies: [leader] + benchmark.followers, turns: turns).run()
+            case .overload: try await OverloadBenchmark(copies: [leader] + benchmark.followers, turns: turns).run()
             }
             guard leader.status?.term == term else { throw Failure(message: "an election has disturbed the figures") }
         }

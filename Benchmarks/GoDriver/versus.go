@@ -46,6 +46,8 @@ func compareWithPostgres(ctx context.Context, dqlite, copy, folder string) error
 	}
 	return withBoth(ctx, dqlite, copy, folder, time.Millisecond, func(v *versus) {
 		v.inSwift("Batch from a follower's copy / pgbench, round trips of 1 ms", "batch", 0)
+		v.inSwift("Optimistic transaction on a follower's copy / pgbench, round trips of 1 ms", "optimistic", 0)
+		v.compare("The same / the batch", 16, v.swiftSide("optimistic", 16), v.swiftSide("batch", 16))
 	})
 }
 
@@ -100,6 +102,7 @@ func (v *versus) nearby() {
 		v.use(v.ours.cluster, fillItems)
 		inGo := v.goSide(&v.ours.cluster, selects[0], 1)
 		v.compare("Selects by key, `DqliteClient` / go-dqlite", 1, v.swiftSide("select", 1), inGo)
+		v.compare("The same on the client's event loop", 1, v.swiftSide("select-on-loop", 1), inGo)
 	}
 	if isSelected("uuids") {
 		v.execute(v.ours.cluster, eventTable("BLOB", "randomblob(16)"))

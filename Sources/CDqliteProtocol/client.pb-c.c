@@ -502,6 +502,96 @@ void   dqlite__batch_statement__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_statement__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__optimistic_batch_request__init
+                     (Dqlite__OptimisticBatchRequest         *message)
+{
+  static const Dqlite__OptimisticBatchRequest init_value = DQLITE__OPTIMISTIC_BATCH_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__optimistic_batch_request__get_packed_size
+                     (const Dqlite__OptimisticBatchRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__optimistic_batch_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__optimistic_batch_request__pack
+                     (const Dqlite__OptimisticBatchRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__optimistic_batch_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__optimistic_batch_request__pack_to_buffer
+                     (const Dqlite__OptimisticBatchRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__optimistic_batch_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__OptimisticBatchRequest *
+       dqlite__optimistic_batch_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__OptimisticBatchRequest *)
+     protobuf_c_message_unpack (&dqlite__optimistic_batch_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__optimistic_batch_request__free_unpacked
+                     (Dqlite__OptimisticBatchRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__optimistic_batch_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__checked_read__init
+                     (Dqlite__CheckedRead         *message)
+{
+  static const Dqlite__CheckedRead init_value = DQLITE__CHECKED_READ__INIT;
+  *message = init_value;
+}
+size_t dqlite__checked_read__get_packed_size
+                     (const Dqlite__CheckedRead *message)
+{
+  assert(message->base.descriptor == &dqlite__checked_read__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__checked_read__pack
+                     (const Dqlite__CheckedRead *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__checked_read__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__checked_read__pack_to_buffer
+                     (const Dqlite__CheckedRead *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__checked_read__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__CheckedRead *
+       dqlite__checked_read__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__CheckedRead *)
+     protobuf_c_message_unpack (&dqlite__checked_read__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__checked_read__free_unpacked
+                     (Dqlite__CheckedRead *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__checked_read__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__query_sqlrequest__init
                      (Dqlite__QuerySQLRequest         *message)
 {
@@ -3371,6 +3461,122 @@ const ProtobufCMessageDescriptor dqlite__batch_statement__descriptor =
   (ProtobufCMessageInit) dqlite__batch_statement__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
+static const ProtobufCFieldDescriptor dqlite__optimistic_batch_request__field_descriptors[2] =
+{
+  {
+    "statements",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__OptimisticBatchRequest, n_statements),
+    offsetof(Dqlite__OptimisticBatchRequest, statements),
+    &dqlite__batch_statement__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "reads",
+    2,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__OptimisticBatchRequest, n_reads),
+    offsetof(Dqlite__OptimisticBatchRequest, reads),
+    &dqlite__checked_read__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__optimistic_batch_request__field_indices_by_name[] = {
+  1,   /* field[1] = reads */
+  0,   /* field[0] = statements */
+};
+static const ProtobufCIntRange dqlite__optimistic_batch_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__optimistic_batch_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.OptimisticBatchRequest",
+  "OptimisticBatchRequest",
+  "Dqlite__OptimisticBatchRequest",
+  "dqlite",
+  sizeof(Dqlite__OptimisticBatchRequest),
+  2,
+  dqlite__optimistic_batch_request__field_descriptors,
+  dqlite__optimistic_batch_request__field_indices_by_name,
+  1,  dqlite__optimistic_batch_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__optimistic_batch_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__checked_read__field_descriptors[3] =
+{
+  {
+    "sql",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CheckedRead, sql),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "parameters",
+    3,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__CheckedRead, n_parameters),
+    offsetof(Dqlite__CheckedRead, parameters),
+    &dqlite__value__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "digest",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CheckedRead, digest),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__checked_read__field_indices_by_name[] = {
+  2,   /* field[2] = digest */
+  1,   /* field[1] = parameters */
+  0,   /* field[0] = sql */
+};
+static const ProtobufCIntRange dqlite__checked_read__number_ranges[2 + 1] =
+{
+  { 2, 0 },
+  { 5, 2 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor dqlite__checked_read__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.CheckedRead",
+  "CheckedRead",
+  "Dqlite__CheckedRead",
+  "dqlite",
+  sizeof(Dqlite__CheckedRead),
+  3,
+  dqlite__checked_read__field_descriptors,
+  dqlite__checked_read__field_indices_by_name,
+  2,  dqlite__checked_read__number_ranges,
+  (ProtobufCMessageInit) dqlite__checked_read__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
 static const ProtobufCFieldDescriptor dqlite__query_sqlrequest__field_descriptors[3] =
 {
   {
@@ -4196,9 +4402,29 @@ const ProtobufCMessageDescriptor dqlite__resolve_rows_request__descriptor =
   (ProtobufCMessageInit) dqlite__resolve_rows_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-#define dqlite__await_change_request__field_descriptors NULL
-#define dqlite__await_change_request__field_indices_by_name NULL
-#define dqlite__await_change_request__number_ranges NULL
+static const ProtobufCFieldDescriptor dqlite__await_change_request__field_descriptors[1] =
+{
+  {
+    "reads",
+    2,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__AwaitChangeRequest, n_reads),
+    offsetof(Dqlite__AwaitChangeRequest, reads),
+    &dqlite__checked_read__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__await_change_request__field_indices_by_name[] = {
+  0,   /* field[0] = reads */
+};
+static const ProtobufCIntRange dqlite__await_change_request__number_ranges[1 + 1] =
+{
+  { 2, 0 },
+  { 0, 1 }
+};
 const ProtobufCMessageDescriptor dqlite__await_change_request__descriptor =
 {
   PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
@@ -4207,10 +4433,10 @@ const ProtobufCMessageDescriptor dqlite__await_change_request__descriptor =
   "Dqlite__AwaitChangeRequest",
   "dqlite",
   sizeof(Dqlite__AwaitChangeRequest),
-  0,
+  1,
   dqlite__await_change_request__field_descriptors,
   dqlite__await_change_request__field_indices_by_name,
-  0,  dqlite__await_change_request__number_ranges,
+  1,  dqlite__await_change_request__number_ranges,
   (ProtobufCMessageInit) dqlite__await_change_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -4444,7 +4670,7 @@ const ProtobufCMessageDescriptor dqlite__weight_request__descriptor =
   (ProtobufCMessageInit) dqlite__weight_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[10] =
+static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[11] =
 {
   {
     "code",
@@ -4566,6 +4792,18 @@ static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "is_overload",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__FailureResponse, is_overload),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   4,   /* field[4] = awaited_write_lock */
@@ -4573,6 +4811,7 @@ static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   0,   /* field[0] = code */
   8,   /* field[8] = end */
   6,   /* field[6] = failed_statement */
+  10,   /* field[10] = is_overload */
   7,   /* field[7] = is_safe_to_log */
   3,   /* field[3] = leader_address */
   1,   /* field[1] = message */
@@ -4582,7 +4821,7 @@ static const unsigned dqlite__failure_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__failure_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 10 }
+  { 0, 11 }
 };
 const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
 {
@@ -4592,7 +4831,7 @@ const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
   "Dqlite__FailureResponse",
   "dqlite",
   sizeof(Dqlite__FailureResponse),
-  10,
+  11,
   dqlite__failure_response__field_descriptors,
   dqlite__failure_response__field_indices_by_name,
   1,  dqlite__failure_response__number_ranges,
@@ -6568,7 +6807,7 @@ const ProtobufCMessageDescriptor dqlite__result_response__descriptor =
   (ProtobufCMessageInit) dqlite__result_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__rows_response__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__rows_response__field_descriptors[6] =
 {
   {
     "columns",
@@ -6630,10 +6869,23 @@ static const ProtobufCFieldDescriptor dqlite__rows_response__field_descriptors[5
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "digest",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__RowsResponse, digest),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__rows_response__field_indices_by_name[] = {
   0,   /* field[0] = columns */
   3,   /* field[3] = declared_types */
+  5,   /* field[5] = digest */
   4,   /* field[4] = end */
   2,   /* field[2] = more */
   1,   /* field[1] = values */
@@ -6641,7 +6893,7 @@ static const unsigned dqlite__rows_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__rows_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor dqlite__rows_response__descriptor =
 {
@@ -6651,7 +6903,7 @@ const ProtobufCMessageDescriptor dqlite__rows_response__descriptor =
   "Dqlite__RowsResponse",
   "dqlite",
   sizeof(Dqlite__RowsResponse),
-  5,
+  6,
   dqlite__rows_response__field_descriptors,
   dqlite__rows_response__field_indices_by_name,
   1,  dqlite__rows_response__number_ranges,
@@ -6898,7 +7150,7 @@ const ProtobufCEnumDescriptor dqlite__write_outcome__descriptor =
   dqlite__write_outcome__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[7] =
+static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[8] =
 {
   { "FEATURE_UNSPECIFIED", "DQLITE__FEATURE__FEATURE_UNSPECIFIED", 0 },
   { "FEATURE_SHARED_CONNECTIONS", "DQLITE__FEATURE__FEATURE_SHARED_CONNECTIONS", 1 },
@@ -6907,14 +7159,16 @@ static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[7] =
   { "FEATURE_AWAIT_CHANGE", "DQLITE__FEATURE__FEATURE_AWAIT_CHANGE", 4 },
   { "FEATURE_ATOMIC_BATCH", "DQLITE__FEATURE__FEATURE_ATOMIC_BATCH", 5 },
   { "FEATURE_NAMED_SESSIONS", "DQLITE__FEATURE__FEATURE_NAMED_SESSIONS", 6 },
+  { "FEATURE_CHECKED_READS", "DQLITE__FEATURE__FEATURE_CHECKED_READS", 7 },
 };
 static const ProtobufCIntRange dqlite__feature__value_ranges[] = {
-{0, 0},{0, 7}
+{0, 0},{0, 8}
 };
-static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[7] =
+static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[8] =
 {
   { "FEATURE_ATOMIC_BATCH", 5 },
   { "FEATURE_AWAIT_CHANGE", 4 },
+  { "FEATURE_CHECKED_READS", 7 },
   { "FEATURE_LOCAL_READS", 2 },
   { "FEATURE_NAMED_SESSIONS", 6 },
   { "FEATURE_RESOLVE", 3 },
@@ -6928,9 +7182,9 @@ const ProtobufCEnumDescriptor dqlite__feature__descriptor =
   "Feature",
   "Dqlite__Feature",
   "dqlite",
-  7,
+  8,
   dqlite__feature__enum_values_by_number,
-  7,
+  8,
   dqlite__feature__enum_values_by_name,
   1,
   dqlite__feature__value_ranges,

@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[56] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[58] =
 {
   {
     "request_id",
@@ -1003,6 +1003,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[56] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "optimistic_batch",
+    312,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, optimistic_batch),
+    &dqlite__optimistic_batch_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "sends_heartbeats",
     1000,
     PROTOBUF_C_LABEL_NONE,
@@ -1086,14 +1098,26 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[56] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "wants_digest",
+    1007,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, wants_digest),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
-  54,   /* field[54] = accepts_early_response */
+  55,   /* field[55] = accepts_early_response */
   28,   /* field[28] = add */
   29,   /* field[29] = assign */
   46,   /* field[46] = atomic_batch */
   45,   /* field[45] = await_change */
-  53,   /* field[53] = awaits_change */
+  54,   /* field[54] = awaits_change */
   12,   /* field[12] = batch */
   9,   /* field[9] = cancel */
   17,   /* field[17] = client */
@@ -1113,7 +1137,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   23,   /* field[23] = finalize */
   10,   /* field[10] = grant */
   18,   /* field[18] = heartbeat */
-  52,   /* field[52] = holds_snapshot */
+  53,   /* field[53] = holds_snapshot */
   13,   /* field[13] = in_transaction */
   26,   /* field[26] = interrupt */
   16,   /* field[16] = leader */
@@ -1122,6 +1146,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   5,   /* field[5] = maximum_staleness_ms */
   6,   /* field[6] = minimum_commit_index */
   19,   /* field[19] = open */
+  49,   /* field[49] = optimistic_batch */
   20,   /* field[20] = prepare */
   22,   /* field[22] = query */
   25,   /* field[25] = query_sql */
@@ -1132,16 +1157,17 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   43,   /* field[43] = resolve */
   15,   /* field[15] = resolve_after */
   44,   /* field[44] = resolve_rows */
-  49,   /* field[49] = sends_heartbeats */
+  50,   /* field[50] = sends_heartbeats */
   1,   /* field[1] = session_id */
   38,   /* field[38] = status */
   2,   /* field[2] = timeout_ms */
   33,   /* field[33] = transfer */
   42,   /* field[42] = upload */
   39,   /* field[39] = verify */
-  51,   /* field[51] = wants_commit_index */
-  50,   /* field[50] = wants_declared_types */
-  55,   /* field[55] = wants_end */
+  52,   /* field[52] = wants_commit_index */
+  51,   /* field[51] = wants_declared_types */
+  57,   /* field[57] = wants_digest */
+  56,   /* field[56] = wants_end */
   35,   /* field[35] = weight */
   3,   /* field[3] = window */
 };
@@ -1151,8 +1177,8 @@ static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
   { 18, 14 },
   { 276, 36 },
   { 300, 37 },
-  { 1000, 49 },
-  { 0, 56 }
+  { 1000, 50 },
+  { 0, 58 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1162,7 +1188,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  56,
+  58,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   5,  dqlite__request__number_ranges,

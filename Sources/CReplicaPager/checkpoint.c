@@ -52,16 +52,26 @@ static int by_page_and_frame(const void *a, const void *b) {
     return x < y ? -1 : x > y;
 }
 
-// Copies the newest image of each page. Frames between nBackfill and the target do not change, and keep their pages,
-// until rp_backfill_end.
-static int copy_pages(rp_database *database, uint64_t *order, uint32_t nBackfill, uint32_t count) {
+// Returns the frames between nBackfill and the target in that order, or NULL if out of memory. They do not change, and
+// keep their pages, until rp_backfill_end.
+static uint64_t *sorted_frames(rp_database *database, uint32_t *count) {
     rp_view *view = database->committed;
-    rp_commit target = database->backfill.target;
-    for (uint32_t i = 0; i < count; i++) {
+    uint32_t nBackfill = rp_wal_index_nBackfill(&view->index);
+    *count = rp_frame_at(view->current, database->backfill.target.position) - nBackfill;
+    uint64_t *order = malloc(((size_t)*count + 1) * sizeof *order);
+    if (order == NULL) return NULL;
+    for (uint32_t i = 0; i < *count; i++) {
         uint32_t frame = nBackfill + 1 + i;
         order[i] = (uint64_t)get4byte(rp_view_frame(view, frame)->header) << 32 | frame;
     }
-    qsort(order, count, sizeof *order, by_page_and_frame);
+    qsort(order, *count, sizeof *order, by_page_and_frame);
+    return order;
+}
+
+// Copies the newest image of each page.
+static int copy_pages(rp_database *database, const uint64_t *order, uint32_t count) {
+    rp_view *view = database->committed;
+    rp_commit target = database->backfill.target;
     uint8_t image[RP_PAGE_SIZE];
     for (uint32_t i = 0, written = 0; i < count; i++) {
         uint32_t pgno = (uint32_t)(order[i] >> 32), frame = (uint32_t)order[i];
@@ -86,12 +96,11 @@ int rp_backfill_run(rp_database *database) {
     if (!database->backfill.is_active) return SQLITE_MISUSE;
     int rc = rp_file_create(&database->file);
     if (rc != SQLITE_OK) return rc;
-    uint32_t nBackfill = rp_wal_index_nBackfill(&database->committed->index);
     rp_commit target = database->backfill.target;
-    uint32_t count = rp_frame_at(database->committed->current, target.position) - nBackfill;
-    uint64_t *order = malloc(((size_t)count + 1) * sizeof *order);
+    uint32_t count;
+    uint64_t *order = sorted_frames(database, &count);
     if (order == NULL) return SQLITE_NOMEM;
-    rc = copy_pages(database, order, nBackfill, count);
+    rc = copy_pages(database, order, count);
     // If later entries have enlarged the database again, they contain all pages that they have added.
     if (rc == SQLITE_OK) rc = rp_file_truncate(&database->file, target.nPage);
     if (rc == SQLITE_OK) rc = rp_file_sync(&database->file);
@@ -100,11 +109,44 @@ int rp_backfill_run(rp_database *database) {
     return rc;
 }
 
-static void drop_backfilled(rp_database *database, rp_commit target) {
+// Keeps later backfills from ending at an entry before `index`.
+static void drop_commits(rp_database *database, uint64_t index) {
     uint32_t dropped = 0;
-    while (dropped < database->commit_count && database->commits[dropped].index <= target.index) dropped++;
+    while (dropped < database->commit_count && database->commits[dropped].index < index) dropped++;
     database->commit_count -= dropped;
     for (uint32_t i = 0; i < database->commit_count; i++) database->commits[i] = database->commits[i + dropped];
+}
+
+// Every snapshot contains the target, so none reads a frame that a newer one up to the target supersedes. Such a frame
+// shares the newer image instead of losing its own, so that resets, overlays, and copies need not know about it.
+uint32_t rp_backfill_thin(rp_database *database) {
+    uint32_t count, rewritten = 0;
+    uint64_t *order = database->backfill.is_active ? sorted_frames(database, &count) : NULL;
+    if (order == NULL) return 0;
+    pthread_mutex_lock(&database->checksums.mutex);
+    uint32_t stored_pages = database->checksums.stored_pages;
+    pthread_mutex_unlock(&database->checksums.mutex);
+    pthread_mutex_lock(&database->apply);
+    rp_page *newest = NULL;
+    for (uint32_t i = count; i-- > 0;) {
+        rp_frame *frame = rp_view_frame(database->committed, (uint32_t)order[i]);
+        rp_page *page = atomic_load_explicit(&frame->page, memory_order_acquire);
+        if (i + 1 == count || order[i + 1] >> 32 != order[i] >> 32) {
+            newest = page;
+            rewritten += order[i] >> 32 <= stored_pages;
+        } else if (page != newest) {
+            atomic_store_explicit(&frame->page, rp_page_retain(newest), memory_order_release);
+            rp_page_release(page);
+        }
+    }
+    drop_commits(database, database->backfill.target.index);
+    pthread_mutex_unlock(&database->apply);
+    free(order);
+    return rewritten;
+}
+
+static void drop_backfilled(rp_database *database, rp_commit target) {
+    drop_commits(database, target.index + 1);
 
     pthread_mutex_lock(&database->overlay_mutex);
     uint32_t kept = 0; // index of the newest mark that the file has reached

@@ -367,4 +367,12 @@ extension DqliteDatabase: DqliteQueryable {
         if self.isMigrating { try await self.awaitMigrations(options, file, line) }
         return try await self.client.withTransaction(mode, retry: retry, options: options, file: file, line: line, body)
     }
+
+    public func withOptimisticTransaction<Value>(
+        options: DqliteCallOptions, file: String, line: Int,
+        _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
+    ) async throws -> (value: Value, results: DqliteBatchResults) {
+        if self.isMigrating { try await self.awaitMigrations(options, file, line) }
+        return try await self.client.withOptimisticTransaction(options: options, file: file, line: line, body)
+    }
 }

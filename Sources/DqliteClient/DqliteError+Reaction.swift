@@ -58,6 +58,11 @@ extension DqliteError {
     /// leader has failed, another transaction held the write lock, or the call has timed out before it could run.
     public var canBeRetried: Bool { self.outcome == .notCommitted && self.reaction(of: .program) != .fail }
 
+    /// Whether the call was refused before its timeout, because more calls arrive than the database can run. Nothing
+    /// was committed. The code is that of a timeout, so ``isBusy`` holds for a write. Repeating the call at once only
+    /// adds to the overload.
+    public var isOverload: Bool { self.cause == .overload }
+
     /// Whether a database is damaged, and no member that responds has a good copy (rule 45).
     package var isDamage: Bool { self.code == .sqlite && self.server?.extendedResultCode == FailureCode.corrupt }
 

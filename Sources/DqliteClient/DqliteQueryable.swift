@@ -29,6 +29,14 @@ public protocol DqliteQueryable: Sendable {
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value
+
+    /// Runs `body`, and then the writes that it has collected, as one transaction.
+    ///
+    /// - Throws: The error that `body` throws, or ``DqliteError``.
+    func withOptimisticTransaction<Value>(
+        options: DqliteCallOptions, file: String, line: Int,
+        _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
+    ) async throws -> (value: Value, results: DqliteBatchResults)
 }
 
 extension DqliteQueryable {

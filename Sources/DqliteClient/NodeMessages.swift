@@ -4,7 +4,9 @@ import DqliteProtocol
 
 extension DqliteError {
     /// The reason for a rejection, if its code has several.
-    enum Cause { case unknownRequest, unknownRevision, notAuthorized, requiresTLS, missingName, foreignKeyMismatch }
+    enum Cause {
+        case unknownRequest, unknownRevision, notAuthorized, requiresTLS, missingName, foreignKeyMismatch, overload
+    }
 
     /// The constraint that the statement violates. For a UNIQUE, PRIMARY KEY, or NOT NULL constraint, these are its
     /// columns, such as `sale.number` or `sale.year, sale.number`. For a CHECK constraint, it is the name or the

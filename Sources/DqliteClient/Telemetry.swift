@@ -87,7 +87,8 @@ final class Telemetry: Sendable {
     /// Records only the kind of an error, because messages can contain data.
     private func record(_ error: any Error, of operation: Operation, in span: (any Span)?) {
         let known = error as? DqliteError
-        let kind = known.map { $0.server?.resultCodeName ?? $0.code.description } ?? "other"
+        let kind =
+            known.map { $0.isOverload ? "overload" : $0.server?.resultCodeName ?? $0.code.description } ?? "other"
         let dimensions = [("operation", operation.rawValue), ("error", kind)]
         Counter(label: "dqlite_client_calls_failed", dimensions: dimensions, factory: self.factory).increment()
         span?.setStatus(SpanStatus(code: .error))

@@ -20,6 +20,9 @@ public struct EngineConfiguration: Sendable {
     public var maximumTransactionSize = 64 << 20
     /// The number of committed page images, of 4 KiB each, that a database file may lack before a checkpoint starts.
     public var checkpointPages = 4096
+    /// The number of images up to which a database with scattered changes may postpone its checkpoint, while it keeps
+    /// only the newest image of each page. Zero means that none does.
+    package var postponedPages = 0
     /// The time after which committed pages are copied into the file even if there are only a few. Otherwise, an idle
     /// database would prevent the log from removing old entries.
     public var checkpointIdleLimit: Duration = .seconds(30)

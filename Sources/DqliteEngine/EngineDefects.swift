@@ -45,6 +45,10 @@
         package static let ignoresFailedRead = EngineDefects(rawValue: 131072)
         /// Uses the node's version of a definition, whichever has built the indexes.
         package static let usesAnyVersion = EngineDefects(rawValue: 262144)
+        /// Commits an optimistic batch whose last read has changed.
+        package static let ignoresLastRead = EngineDefects(rawValue: 524288)
+        /// Lets a live query wait although its last read has changed.
+        package static let keepsWaitingAfterChange = EngineDefects(rawValue: 1_048_576)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

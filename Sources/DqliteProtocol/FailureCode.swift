@@ -51,6 +51,8 @@ public enum FailureCode {
     public static let busySnapshot: UInt64 = 517
     /// SQLITE_CONSTRAINT_FUNCTION: a statement of a batch has changed another number of rows than it requires.
     public static let unexpectedChanges: UInt64 = 1043
+    /// A query of an optimistic batch no longer has the rows that its client has read.
+    public static let changedRead: UInt64 = 1300
 
     /// A code of dqlite: the database does not exist.
     public static let databaseNotFound: UInt64 = 1002

@@ -22,18 +22,18 @@ import Testing
         "DqliteLog": ["CChecksum", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
         "DqliteEngine": [
             "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteSQL", "DqliteThreads",
-            "DqliteWire",
+            "DqliteWire", "CChecksum",
         ],
         "DqliteNode": [
             "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
             "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOHTTP1", "NIOPosix",
-            "ServiceLifecycle", "AsyncHTTPClient", "Crypto", "NIOSSL", "DqliteValues", "DqliteLogging",
+            "ServiceLifecycle", "AsyncHTTPClient", "Crypto", "NIOSSL", "DqliteValues", "DqliteLogging", "CChecksum",
         ],
         "DqliteValues": ["DqliteProtocol", "DqliteWire", "Foundation", "FoundationEssentials", "NIOCore"],
         "DqliteClient": [
             "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteValues", "DqliteWire",
             "Foundation", "FoundationEssentials", "CoreMetrics", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
-            "Tracing", "DqliteSQL", "DqliteLogging",
+            "Tracing", "DqliteSQL", "DqliteLogging", "DqliteThreads",
         ],
         "DqliteServerStores": ["CSQLite", "DqliteClient", "Foundation", "NIOPosix", "Yams"],
         "Dqlite": [

@@ -422,6 +422,11 @@ uint64_t rp_backfill_digest(rp_database *database);
 /// succeed. After SQLITE_IOERR_FSYNC or SQLITE_IOERR_DIR_FSYNC, the content of the file is unknown, so never try again.
 int rp_backfill_run(rp_database *database);
 
+/// Frees the images that the backfill in progress would not write, because newer ones supersede them. No later backfill
+/// ends before its index. Returns the number of pages that it would write over others in the file. The backfill can
+/// then run, or end without running.
+uint32_t rp_backfill_thin(rp_database *database);
+
 /// Ends the backfill. If `completed` is `true`, new readers use the file for the pages that the backfill has copied.
 void rp_backfill_end(rp_database *database, bool completed);
 

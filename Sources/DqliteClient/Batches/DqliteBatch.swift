@@ -1,3 +1,4 @@
+import DqliteProtocol
 import Synchronization
 
 /// Statements that run together: in one round trip, all or nothing, and exactly once.
@@ -29,6 +30,10 @@ public struct DqliteBatch: Sendable {
     }
 
     private(set) var elements: [Element] = []
+    /// The queries whose results must still be the same, or `nil` if the batch belongs to no optimistic transaction.
+    var reads: [CheckedRead]?
+    /// The snapshot of the optimistic transaction whose closure is filling the batch.
+    var snapshot: DqliteSnapshot?
 
     /// Creates an empty batch.
     public init() {}
@@ -48,11 +53,15 @@ public struct DqliteBatch: Sendable {
     ) -> DqliteBatchStatement<DqliteBatchOutput> {
         let element = Element(query: query, requiredChanges: changes, file: file, line: line)
         self.elements.append(element)
+        self.snapshot?.noteWrite()
         return DqliteBatchStatement(index: self.elements.count - 1, element: element) { $0 }
     }
 
     /// Stands for the whole batch where the client needs one statement.
-    var summary: DqliteQuery { DqliteQuery(unsafeSQL: self.elements.first?.query.sql ?? "", isReadOnly: false) }
+    var summary: DqliteQuery {
+        let onlyChecks = self.reads != nil && self.elements.isEmpty
+        return DqliteQuery(unsafeSQL: self.elements.first?.query.sql ?? "", isReadOnly: onlyChecks)
+    }
 
     /// Returns an error with the SQL and the location of the statement that has caused it, if one has.
     func located(_ error: DqliteError) -> DqliteError {

@@ -28,7 +28,7 @@ public struct DqliteBatchOutput: Sendable {
     public let rows: [DqliteRow]
     let element: DqliteBatch.Element
     /// The outcome of an error in the rows.
-    let outcome: DqliteError.Outcome
+    var outcome: DqliteError.Outcome
 
     /// Decodes each row as a record.
     public func records<Record: DqliteRecord>(as type: Record.Type = Record.self) throws(DqliteError) -> [Record] {

@@ -27,9 +27,8 @@ extension DqliteClient {
         do throws(DqliteError) {
             delivery = try await self.attempt(summary, options, file, line) {
                 (lease, options, deadline) async throws(DqliteError) -> Delivery in
-                guard lease.connection.opened.has(.atomicBatch) || options.context.write?.resolves == true else {
-                    return .unsupported
-                }
+                let isKnown = lease.connection.opened.has(batch.reads == nil ? .atomicBatch : .checkedReads)
+                guard isKnown || options.context.write?.resolves == true else { return .unsupported }
                 var options = options
                 options.timeout = deadline.timeout(from: self.now)
                 return .results(
@@ -38,7 +37,8 @@ extension DqliteClient {
         } catch {
             throw batch.located(error)
         }
-        guard case .results(let results) = delivery else { return try await self.imitate(batch, options, file, line) }
-        return results
+        if case .results(let results) = delivery { return results }
+        guard batch.reads == nil else { throw .uncheckedReads }
+        return try await self.imitate(batch, options, file, line)
     }
 }

@@ -28,7 +28,11 @@ extension DqliteConnection {
                     return try await requester.rows(QuerySQLRequest(), options: options, origin: origin).collect()
                 }
                 let request = try batch.request(options, self.configuration)
-                return try await requester.rows(request, options: options, origin: origin).collect()
+                guard let reads = batch.reads else {
+                    return try await requester.rows(request, options: options, origin: origin).collect()
+                }
+                let checked = OptimisticBatchRequest(statements: request.statements, reads: reads)
+                return try await requester.rows(checked, options: options, origin: origin).collect()
             }
             return try batch.results(in: rows, outcome: transaction == nil ? .committed : .unknown)
         } catch {

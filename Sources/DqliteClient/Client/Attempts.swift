@@ -16,6 +16,8 @@ struct Attempts: Sendable {
     mutating func pause(after error: DqliteError, isIdempotent: Bool) async -> Bool {
         let reaction = error.reaction(of: self.run == nil ? .call : .callOfWork)
         guard reaction != .fail, isIdempotent || error.outcome == .notCommitted else { return false }
+        // Background work has nobody to whom it could pass the refusal.
+        guard !error.isOverload || self.run != nil else { return false }
         self.wasBusy = error.isBusy ? error : nil
         return await self.pause()
     }

@@ -12,6 +12,8 @@ struct Dialer: Sendable {
     private(set) var configuration: DqliteConnectionConfiguration
     let maximumIdleConnections: Int
     let eventLoopGroup: any EventLoopGroup
+    /// The event loop of the client's timers, and of its sockets with the protobuf encoding.
+    let executor: EventLoopTaskExecutor
     let logger: Logger
     let telemetry = Telemetry()
     let floor: ReadFloor
@@ -36,6 +38,7 @@ struct Dialer: Sendable {
         self.configuration = configuration.connectionConfiguration
         self.maximumIdleConnections = configuration.maximumIdleConnections
         self.eventLoopGroup = eventLoopGroup
+        self.executor = EventLoopTaskExecutor(eventLoopGroup.next())
         self.logger = logger.escaping
     }
 
@@ -49,8 +52,10 @@ struct Dialer: Sendable {
             return ConnectionLink(transport: transport, encoding: .protobuf, telemetry: self.telemetry)
         }
         if let open { return try await open(address) }
+        // With the dqlite encoding, each concurrent call has a socket of its own.
+        let group = self.configuration.encoding == .protobuf ? self.executor.loop : self.eventLoopGroup
         return try await ConnectionLink.connect(
-            to: address, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger,
+            to: address, configuration: self.configuration, eventLoopGroup: group, logger: self.logger,
             telemetry: self.telemetry, floor: self.floor)
     }
 

@@ -96,7 +96,7 @@ public final class DqliteClient: DqliteQueryable {
     ) {
         self.configuration = configuration
         self.dialer = dialer
-        self.board = main?.board ?? LeaderBoard(eventLoop: dialer.eventLoopGroup.next())
+        self.board = main?.board ?? LeaderBoard(eventLoop: dialer.executor.loop)
         self.readers = main?.readers ?? Readers(configuration, dialer: dialer, board: self.board)
         self.sharedMigrations = main?.sharedMigrations ?? SharedMigrations()
         let configured = configuration.connection.readConsistency
@@ -124,6 +124,15 @@ public final class DqliteClient: DqliteQueryable {
             return try await body(client)
         }
     }
+
+    /// Runs tasks on the event loop of this client's sockets, which saves two switches of threads for each call.
+    ///
+    /// ```swift
+    /// try await withTaskExecutorPreference(client.taskExecutor) { try await copyRows(with: client) }
+    /// ```
+    /// Such a task must neither block nor compute for long, because it holds up all sockets of that event loop. It
+    /// helps one task that makes many short calls in a row, with the protobuf encoding.
+    public var taskExecutor: any TaskExecutor { self.dialer.executor }
 
     // MARK: Statements
 

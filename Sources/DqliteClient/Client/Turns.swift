@@ -1,7 +1,9 @@
+import DqliteThreads
 import NIOCore
 import Synchronization
 
-/// Limits how many calls do something at the same time. The others wait in order until their deadlines.
+/// Limits how many calls do something at the same time. The others wait in order until their deadlines, unless
+/// there are too many.
 final class Turns: Sendable {
     /// The calls of one database.
     final class Share: Sendable {
@@ -11,9 +13,17 @@ final class Turns: Sendable {
         var isIdle: Bool { self.taken.load(ordering: .relaxed) == 0 }
     }
 
+    private struct Waiter {
+        let completion: Completion<Void>
+        let deadline: NIODeadline
+        let share: Share?
+        let place: Backlog.Place
+    }
+
     private struct State {
         var taken = 0
-        var waiting = CircularBuffer<(completion: Completion<Void>, deadline: NIODeadline, share: Share?)>()
+        var waiting = CircularBuffer<Waiter>()
+        var backlog = Backlog()
         /// When the timer that all waiting calls share fires, or `nil` if it is not running.
         var timer: NIODeadline?
         var closeReason: DqliteError?
@@ -47,7 +57,9 @@ final class Turns: Sendable {
             if self.grant(to: share, &state.taken) { return nil }
             // A task that is canceled while it gets its turn passes it on.
             let completion = Completion<Void>(onLate: { self.release(share) })
-            state.waiting.append((completion, deadline, share))
+            let now = self.eventLoop.now.seconds
+            let place = state.backlog.place(at: now, timeout: deadline.seconds - now)
+            state.waiting.append(Waiter(completion: completion, deadline: deadline, share: share, place: place))
             self.setTimer(at: deadline, &state)
             return completion
         }
@@ -63,6 +75,7 @@ final class Turns: Sendable {
     }
 
     func release(_ share: Share? = nil) {
+        var refused: [Completion<Void>] = []
         let next = self.state.withLock { state -> Completion<Void>? in
             state.taken -= 1
             share?.taken.wrappingSubtract(1, ordering: .relaxed)
@@ -71,9 +84,28 @@ final class Turns: Sendable {
             var taken = state.taken
             let index = state.waiting.firstIndex { self.grant(to: $0.share, &taken) }
             state.taken = taken
-            return index.map { state.waiting.remove(at: $0).completion }
+            guard let next = index.map({ state.waiting.remove(at: $0) }) else { return nil }
+            let now = self.eventLoop.now.seconds
+            if state.backlog.served(next.place, before: state.waiting.count, at: now) {
+                refused = Self.refuseExcess(&state, at: now)
+            }
+            return next.completion
         }
         next?.complete(.success(()))
+        guard !refused.isEmpty else { return }
+        let error = self.timeout.asOverload
+        for completion in refused { completion.complete(.failure(error)) }
+    }
+
+    private static func refuseExcess(_ state: inout State, at now: Double) -> [Completion<Void>] {
+        var refused: [Completion<Void>] = []
+        for rest in (0..<state.waiting.count).reversed() {
+            let waiter = state.waiting.removeFirst()
+            if waiter.completion.isOver { continue }
+            let isRefused = rest > 0 && state.backlog.refuses(waiter.place, at: now)
+            if isRefused { refused.append(waiter.completion) } else { state.waiting.append(waiter) }
+        }
+        return refused
     }
 
     /// Fails all waiting and future calls.
@@ -83,7 +115,7 @@ final class Turns: Sendable {
             defer { state.waiting.removeAll() }
             return state.waiting
         }
-        for (completion, _, _) in waiting { completion.complete(.failure(error)) }
+        for waiter in waiting { waiter.completion.complete(.failure(error)) }
     }
 
     private func setTimer(at deadline: NIODeadline, _ state: inout State) {
@@ -107,4 +139,8 @@ final class Turns: Sendable {
         }
         for completion in expired { completion.complete(.failure(self.timeout)) }
     }
+}
+
+extension NIODeadline {
+    fileprivate var seconds: Double { Double(self.uptimeNanoseconds) / 1e9 }
 }

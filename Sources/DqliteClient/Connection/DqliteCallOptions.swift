@@ -116,6 +116,8 @@ struct CallContext: Hashable, Sendable {
     var minimumIndex: UInt64 = 0
     /// Whether the query reads the snapshot of its session.
     var holdsSnapshot = false
+    /// Whether the result of that query has a digest, with which a node can check it later.
+    var wantsDigest = false
     /// Whether the request only waits for a change of what the session has read from its snapshot.
     var awaitsChange = false
     /// The identity of the request if it is an exactly-once write.

@@ -31,6 +31,7 @@ extension DqliteError {
             server: server, leaderHint: DqliteAddress(failure.leaderAddress))
         if let end = failure.end { self = self.with(end: end) }
         if failure.unknownRequest { self = self.with(cause: .unknownRequest) }
+        if failure.isOverload { self = self.with(cause: .overload) }
         if failure.failedStatement > 0 { self = self.with(failedStatement: Int(clamping: failure.failedStatement - 1)) }
     }
 
@@ -52,6 +53,13 @@ extension DqliteError {
             : DqliteError(
                 .deadlineExceeded, outcome: self.outcome, reason: "the node did not finish in time",
                 server: self.server)
+    }
+
+    /// The error of a call that is refused now instead of failing with this error at its deadline.
+    var asOverload: DqliteError {
+        let message = "the database is overloaded: more calls arrive than it can run, so this one was not sent"
+        let server = self.server.map { ServerInfo(extendedResultCode: $0.extendedResultCode, message: message) }
+        return DqliteError(self.code, reason: message, server: server).with(cause: .overload)
     }
 
     /// The error of a write that has waited for other writes until its deadline.

@@ -168,7 +168,7 @@ struct Requester: Sendable {
         let rows = RowIterator(
             stream: stream, encoding: self.link.encoding, window: self.configuration.resultWindow,
             wantsDeclaredTypes: options.includesDeclaredTypes)
-        rows.origin = origin
+        (rows.origin, rows.wantsDigest) = (origin, options.context.wantsDigest)
         origin.transaction?.opened(stream)
         self.link.submit(request, reply: .parts(stream))
         try await rows.begin()
@@ -268,7 +268,9 @@ struct Requester: Sendable {
             if self.servesLocalReads, Message.needsDatabase {
                 request.minimumCommitIndex = max(options.context.minimumIndex, consistency?.tokenIndex ?? 0)
                 request.wantsCommitIndex = self.link.floor != nil
-                request.holdsSnapshot = options.context.holdsSnapshot
+                (request.holdsSnapshot, request.wantsDigest) = (
+                    options.context.holdsSnapshot, options.context.wantsDigest
+                )
                 request.awaitsChange = options.context.awaitsChange && Message.anyKind != .awaitChange
             }
             switch consistency?.base {

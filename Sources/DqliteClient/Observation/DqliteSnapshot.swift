@@ -2,7 +2,8 @@ import DqliteProtocol
 import NIOCore
 import Synchronization
 
-/// The database at one moment, for the closure of a live query. It can only read, and only while the closure runs.
+/// The database at one moment, for the closure of a live query or of an optimistic transaction. It can only read, and
+/// only while the closure runs.
 ///
 /// Each query receives all its rows before it returns.
 public final class DqliteSnapshot: DqliteQueryable {
@@ -14,9 +15,15 @@ public final class DqliteSnapshot: DqliteQueryable {
         var hasRows = false
         /// An error after which the result is void, even if the closure has caught it.
         var interruption: DqliteError?
+        /// All queries, in the form in which a node can check them, or `nil` if one has failed or has no digest.
+        var reads: [CheckedRead]? = []
+        /// Whether an optimistic transaction has collected a write, which further queries would miss.
+        var precedesWrite = false
     }
 
     private let session: DqliteConnection
+    /// The transaction that runs the queries if the session holds the write lock instead of a snapshot.
+    private let transaction: DqliteTransaction?
     private let interrupts: @Sendable (DqliteError) -> Bool
     private let options: DqliteCallOptions
     /// The summary so far, or `nil` after the closure has returned.
@@ -29,8 +36,15 @@ public final class DqliteSnapshot: DqliteQueryable {
         on session: DqliteConnection, options: DqliteCallOptions,
         interrupts: @escaping @Sendable (DqliteError) -> Bool = { _ in false }
     ) {
-        (self.session, self.options, self.interrupts) = (session, options, interrupts)
+        (self.session, self.transaction, self.options, self.interrupts) = (session, nil, options, interrupts)
     }
+
+    init(in transaction: DqliteTransaction, options: DqliteCallOptions) {
+        (self.session, self.transaction) = (transaction.connection, transaction)
+        (self.options, self.interrupts) = (options, { _ in false })
+    }
+
+    func noteWrite() { self.summary.withLock { $0?.precedesWrite = true } }
 
     /// Rejects further queries.
     func end() -> Summary { self.summary.withLock { $0.take() } ?? Summary() }
@@ -39,20 +53,36 @@ public final class DqliteSnapshot: DqliteQueryable {
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        guard self.summary.withLock({ $0 != nil }) else {
+        guard let precedesWrite = self.summary.withLock({ $0?.precedesWrite }) else {
             throw DqliteError(
                 .transactionEnded, reason: "a snapshot can be used only inside its closure", file: file, line: line)
         }
+        guard !precedesWrite else {
+            throw DqliteError(
+                .invalidQuery,
+                reason: "an optimistic transaction cannot read its own writes; read before you add the first write",
+                sql: query.sql, file: file, line: line)
+        }
         var own = self.options
+        own.sendsSQLUnchanged = options.sendsSQLUnchanged ?? own.sendsSQLUnchanged
         (own.timeout, own.includesDeclaredTypes) = (options.timeout ?? own.timeout, options.includesDeclaredTypes)
+        if let transaction { return try await Self.query(query, in: transaction, own, file, line) }
         own.context.holdsSnapshot = true
         var hasher = Hasher()
         hasher.combine(query)
         defer { self.summary.withLock { $0?.digest &+= hasher.finalize() } }
         do throws(DqliteError) {
             let result = try await self.session.query(query, options: own, file: file, line: line)
-            let rows = try await result.collect()
-            if !rows.isEmpty { self.summary.withLock { $0?.hasRows = true } }
+            let (rows, digest) = try await result.collectWithDigest()
+            var read: CheckedRead?
+            if let digest {
+                let (sql, parameters) = try query.protocolForm(own, self.session.configuration)
+                read = CheckedRead(sql: sql, parameters: parameters, digest: digest)
+            }
+            self.summary.withLock { summary in
+                if !rows.isEmpty { summary?.hasRows = true }
+                if let read { summary?.reads?.append(read) } else { summary?.reads = nil }
+            }
             hasher.combine(result.columns.names)
             for row in rows { row.hash(into: &hasher) }
             return DqliteRowSequence(columns: result.columns, rows: rows)
@@ -60,8 +90,27 @@ public final class DqliteSnapshot: DqliteQueryable {
             if error.reaction(of: .readOnMember) != .fail || error.code == .clientIsShutDown || self.interrupts(error) {
                 self.summary.withLock { $0?.interruption = error }
             }
+            self.summary.withLock { $0?.reads = nil }
             hasher.combine(error.message)
             throw error.with(outcome: .notCommitted)
+        }
+    }
+
+    private static func query(
+        _ query: DqliteQuery, in transaction: DqliteTransaction, _ options: DqliteCallOptions, _ file: String,
+        _ line: Int
+    ) async throws(DqliteError) -> DqliteRowSequence {
+        func rows(_ transaction: DqliteTransaction) async throws(DqliteError) -> DqliteRowSequence {
+            let result = try await transaction.query(query, options: options, file: file, line: line)
+            return DqliteRowSequence(columns: result.columns, rows: try await result.collect())
+        }
+        if query.onlyReads { return try await rows(transaction) }
+        // Only the node knows whether another statement writes.
+        do {
+            return try await transaction.withReadOnlyTransaction(file: file, line: line) { try await rows($0) }
+        } catch {
+            throw error as? DqliteError
+                ?? DqliteError(.transactionEnded, underlyingError: error, file: file, line: line)
         }
     }
 

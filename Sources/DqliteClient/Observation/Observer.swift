@@ -3,7 +3,8 @@ import NIOCore
 
 /// Runs a live query in a session on one member, and moves to another session when that one fails.
 ///
-/// Between two results, the session has a request that the node answers when a commit changes what was read.
+/// Between two results, the session has a request that the node answers when a commit changes the pages that were read.
+/// After a run without a new result, the node runs the reads itself, and answers only when their rows have changed.
 final class Observer<Value> {
     /// An error that is no fault of the closure.
     private struct Interruption: Error {
@@ -15,6 +16,9 @@ final class Observer<Value> {
                 || self.reason.reaction(of: .liveQuery) == .findLeader
         }
     }
+
+    /// The size in bytes of the reads that the node keeps for a check. Larger ones wake the client without one.
+    static var maximumCheckSize: Int { 32 << 10 }
 
     private let observation: DqliteObservation<Value>
     private var session: DqliteConnection?
@@ -79,7 +83,7 @@ final class Observer<Value> {
         while true {
             do {
                 try await self.awaitChange()
-                let (value, summary) = try await self.run(after: failures)
+                let (value, summary) = try await self.run(after: failures, evenIfEqual: evenIfEqual)
                 (attempts, failures, wasCutOff, isWaiting) = (nil, 0, false, false)
                 if evenIfEqual || summary.digest != self.digest { return (value, summary) }
             } catch let interruption as Interruption {
@@ -121,7 +125,7 @@ final class Observer<Value> {
     }
 
     /// Runs the closure on a new snapshot, and asks the node to report the next change.
-    private func run(after failures: Int) async throws -> (Value, DqliteSnapshot.Summary) {
+    private func run(after failures: Int, evenIfEqual: Bool) async throws -> (Value, DqliteSnapshot.Summary) {
         let isNew = self.session == nil
         // Look for the leader before taking a turn.
         let address = try await self.interruptible { () throws(DqliteError) in try await self.member(after: failures) }
@@ -133,6 +137,7 @@ final class Observer<Value> {
         var options = DqliteCallOptions(
             timeout: self.observation.options.timeout, readConsistency: isNew ? .local(maximumLag: .zero) : .local)
         options.context.minimumIndex = self.client.dialer.floor.minimumIndex(isLocal: session.link.isLocal)
+        (options.context.wantsDigest, options.sendsSQLUnchanged) = (true, self.observation.options.sendsSQLUnchanged)
         let snapshot = DqliteSnapshot(on: session, options: options) { [client] in client.awaitsDefinition($0) }
         let start = self.client.now
         let result = await Result.of { try await self.observation.body(snapshot) }
@@ -149,9 +154,14 @@ final class Observer<Value> {
             throw Interruption(reason: error)
         }
         let value = try result.get()
-        options.context.awaitsChange = true
+        (options.context.awaitsChange, options.context.wantsDigest) = (true, false)
         if session.opened.has(.awaitChange) {
-            self.change = try session.requester.send(AwaitChangeRequest(), options: options)
+            // While the loop handles a result, equal rows can replace its own, which only the pages show (rule 53).
+            let isResult = evenIfEqual || summary.digest != self.digest
+            var request = AwaitChangeRequest()
+            if !isResult || !summary.hasRows { request.reads = summary.reads ?? [] }
+            if failures > 0 || request.protobufEncodedSize > Self.maximumCheckSize { request.reads = [] }
+            self.change = try session.requester.send(request, options: options)
         } else {
             self.change = try session.requester.send(ExecSQLRequest(sql: ""), options: options)
         }

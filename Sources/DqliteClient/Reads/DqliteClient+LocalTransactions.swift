@@ -1,3 +1,4 @@
+import DqliteProtocol
 import NIOCore
 
 /// Read-only transactions that need not run on the leader.
@@ -14,7 +15,10 @@ extension DqliteClient {
                 let deadline = try self.begin(options, onlyReads: true).deadline
                 var hasFailed = false
                 do throws(DqliteError) {
-                    end = try await self.readMember(consistency, options, until: deadline, file, line, body)
+                    end = try await self.readMember(consistency, options, until: deadline) { snapshot in
+                        try await snapshot.withTransaction(
+                            .deferred, retry: .never, options: options, file: file, line: line, body)
+                    }?.end
                 } catch {
                     guard error.reaction(of: .readOnMember) != .fail else { throw error }
                     (end, hasFailed) = (nil, true)
@@ -38,27 +42,29 @@ extension DqliteClient {
 
     /// Returns how `body` has ended, or `nil` if there is no member to ask. Throws if the member has failed, even if
     /// `body` has caught that error.
-    private func readMember<Value>(
+    ///
+    /// - Parameter recordsReads: Whether to return the queries for a check, if they allow one.
+    func readMember<Value>(
         _ consistency: DqliteCallOptions.ReadConsistency, _ options: DqliteCallOptions, until deadline: NIODeadline,
-        _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
-    ) async throws(DqliteError) -> Result<Value, any Error>? {
+        recordsReads: Bool = false, _ body: (DqliteSnapshot) async throws -> Value
+    ) async throws(DqliteError) -> (end: Result<Value, any Error>, reads: [CheckedRead]?)? {
         guard let member = try await self.readers.connection(until: deadline) else { return nil }
         do throws(DqliteError) {
-            let lease = try await member.lease(for: .session, in: self.configuration.database, until: deadline)
+            let lease = try await member.lease(
+                for: recordsReads ? .deferredSession : .session, in: self.configuration.database, until: deadline)
             let session = lease.connection
             defer { withExtendedLifetime(lease) { session.drop() } }
-            guard let freshness = self.dialer.floor.freshness(for: consistency, isLocal: session.link.isLocal) else {
-                return nil
-            }
+            guard let freshness = self.dialer.floor.freshness(for: consistency, isLocal: session.link.isLocal),
+                !recordsReads || session.opened.has(.checkedReads)
+            else { return nil }
             var own = DqliteCallOptions(timeout: options.timeout, readConsistency: consistency)
-            own.context.minimumIndex = freshness.minimumIndex
+            (own.context.minimumIndex, own.context.wantsDigest) = (freshness.minimumIndex, recordsReads)
+            own.sendsSQLUnchanged = options.sendsSQLUnchanged
             let snapshot = DqliteSnapshot(on: session, options: own)
-            let end = await Result.of {
-                try await snapshot.withTransaction(
-                    .deferred, retry: .never, options: options, file: file, line: line, body)
-            }
-            if let interruption = snapshot.end().interruption { throw interruption }
-            return end
+            let end = await Result.of { try await body(snapshot) }
+            let summary = snapshot.end()
+            if let interruption = summary.interruption { throw interruption }
+            return (end, summary.reads)
         } catch {
             if error.reaction(of: .readOnMember) != .fail { self.readers.avoid(member.address) }
             throw error

@@ -51,6 +51,13 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         if case .stream(let source) = self.source { source.onEnd(body) } else { body(nil) }
     }
 
+    /// Receives all rows, and their digest if the request has asked for one and the node knows digests.
+    func collectWithDigest() async throws(DqliteError) -> (rows: [DqliteRow], digest: [UInt8]?) {
+        var (iterator, rows) = (self.makeAsyncIterator(), [DqliteRow]())
+        while let row = try await iterator.next() { rows.append(row) }
+        return (rows, iterator.stream?.digest)
+    }
+
     /// Iterates over the rows.
     public struct AsyncIterator: AsyncIteratorProtocol {
         /// The rows, or `nil` if all of them are in memory.

@@ -52,6 +52,9 @@ final class RowIterator {
     private var isAtEnd = false
     /// The statement that returned the rows.
     var origin: RowOrigin?
+    var wantsDigest = false
+    /// The digest of the result, once its last part has begun, if the node has sent one.
+    private(set) var digest: [UInt8]?
     /// Called once, with the error if the query fails.
     var onEnd: (@Sendable ((any Error)?) -> Void)?
 
@@ -100,8 +103,7 @@ final class RowIterator {
                 if self.consumed >= self.reportAbove { self.report() }
             }
             guard let part = self.parts.popFirst() else { return nil }
-            self.current = part
-            try self.checked { reader throws(WireError) in try reader.begin(part.body) }
+            try self.begin(part)
         }
     }
 
@@ -118,8 +120,25 @@ final class RowIterator {
     func begin() async throws(DqliteError) {
         try await self.receive()
         guard let part = self.parts.popFirst() else { return }
+        try self.begin(part)
+    }
+
+    private func begin(_ part: ResultPart) throws(DqliteError) {
         self.current = part
         try self.checked { reader throws(WireError) in try reader.begin(part.body) }
+        if self.wantsDigest { self.digest = try self.checked { _ throws(WireError) in try Self.digest(in: part.body) } }
+    }
+
+    /// Finds the field `digest` of a RowsResponse without decoding its values.
+    private static func digest(in part: ByteBuffer) throws(WireError) -> [UInt8]? {
+        try part.withReadableMemory { bytes throws(WireError) -> [UInt8]? in
+            var reader = ProtobufReader(bytes, message: RowsResponse.messageName)
+            while let key = try reader.nextKey() {
+                if key == 6 << 3 | 2 { return Array(try reader.bytes()) }
+                try reader.skip(key)
+            }
+            return nil
+        }
     }
 
     /// Records the current task as the reader.

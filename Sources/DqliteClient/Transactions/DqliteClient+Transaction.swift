@@ -110,7 +110,7 @@ extension DqliteClient {
             }
             attempts.wasBusy = nil
             guard retry == .ifNotCommitted, reason.outcome == .notCommitted, reason.reaction(of: .transaction) != .fail,
-                await attempts.pause()
+                !reason.isOverload || attempts.run != nil, await attempts.pause()
             else { throw reason }
             return nil
         }

@@ -13,6 +13,8 @@ struct CheckpointState {
     var definitions: [UInt8] = []
     /// The lowest index whose applied entry the file may lack, or `nil` if the file is complete.
     var oldestUnsaved: LogIndex?
+    /// The number of unsaved frames when the checkpoint was last postponed, or zero.
+    var postponedFrames = 0
     /// Whether a checkpoint is running or scheduled.
     var isScheduled = false
     /// The earliest time for the next checkpoint, if the last one made no progress.

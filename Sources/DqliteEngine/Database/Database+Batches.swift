@@ -185,7 +185,7 @@ extension Database {
             // finish later.
             if self.lane.isHalted || self.pager.uncutPages > 0 || isHolding { self.lane.wake() }
             for waiter in waiters { waiter.session.commitReached(waiter.ticket, .committed) }
-            self.notifyWatchers(of: batch, cut.part)
+            self.notifyWatchers(of: batch)
             self.applied(alarm: alarm)
             if cut.part.count > 1 { self.report(cut.part, of: batch) }
         case .failure(let failure):
@@ -305,7 +305,8 @@ extension Database {
         }
         self.noteExistence()
         self.recordSize(Int(self.pager.statistics.pages), at: index)
-        self.notifyWatchers(of: pages, part)
+        let whole = part.count > 1 ? self.state.withLock { $0.parts?.batch } : nil
+        if let whole { self.notifyWatchers(of: whole) } else { self.notifyWatchers(of: pages) }
         let idleLimit = self.parts.configuration.checkpointIdleLimit
         let (now, digest) = (self.parts.clock.now, self.pager.digest)
         self.applied(alarm: self.state.withLock { $0.applied(index, digest: digest, now: now, idleLimit: idleLimit) })

@@ -18,7 +18,6 @@ extension Database {
         let isAboveBound = statistics.memory >= self.policy.hardMemoryLimit
         // Do not count frames that are already in the file and that only a reader keeps in memory.
         let frames = statistics.unsavedFrames
-        let isDue = frames >= self.policy.checkpointPages || isAboveBound
         // A deleted database has only one page left. Its file can be removed after a checkpoint, so do not wait.
         let isBlank = statistics.pages == 1
         let (begins, pause) = self.state.withLock { state -> (Bool, Instant?) in
@@ -28,6 +27,7 @@ extension Database {
                 state.checkpoint.wantsRebuild = true
             }
             if isBlank, state.checkpoint.oldestUnsaved != nil { state.checkpoint.idleDeadline = now }
+            let isDue = frames >= state.checkpoint.postponedFrames + self.policy.checkpointPages || isAboveBound
             let begins = state.checkpoint.begin(isDue: isDue, now: now)
             if isAboveBound, state.checkpoint.isScheduled || self.isFull(statistics, state.checkpoint) {
                 state.checkpoint.holdsWriters = true
@@ -106,7 +106,7 @@ extension Database {
         }
         let now = self.parts.clock.now
         let alarm = self.state.withLock { state -> Instant? in
-            state.checkpoint.isScheduled = false
+            (state.checkpoint.isScheduled, state.checkpoint.postponedFrames) = (false, 0)
             // After a failed sync there are no more checkpoints, so writers must not wait for one.
             state.checkpoint.holdsWriters = self.isFull(statistics, state.checkpoint) && !state.checkpoint.isBroken
             if state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken {
@@ -230,5 +230,5 @@ private final class CheckpointJob: Job {
 
     init(_ database: Database) { self.database = database }
 
-    func runJob() { self.database.checkpoint() }
+    func runJob() { if !self.database.postponeCheckpoint() { self.database.checkpoint() } }
 }

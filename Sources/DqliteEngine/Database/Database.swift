@@ -24,6 +24,9 @@ struct EngineParts: Sendable {
     let space: SpaceLedger
     let changes: ChangeRecords?
     let unappliedBatch = UnappliedBatch()
+    /// The database that may postpone its checkpoint, and the time at which that right ends. One at a time has it, so
+    /// that many busy databases do not multiply the memory.
+    let postponement = Monitor<(database: ObjectIdentifier, end: Instant)?>(nil)
     let writeSessions = Monitor(WriteSessions())
     let events: @Sendable (EngineEvent) -> Void
 }
@@ -213,9 +216,9 @@ final class Database: AlarmTarget {
 
     /// Requests the write lock for the session with this number. A session that has to wait is notified by
     /// ``DatabaseSession/writeLockGranted(_:)`` or ``DatabaseSession/writeLockTimedOut(_:)``.
-    func requestWriteLock(for session: UInt64, timeout: Duration) -> WriterQueue.LockResult {
+    func requestWriteLock(for session: UInt64, timeout: Duration, patience: Duration?) -> WriterQueue.LockResult {
         let now = self.parts.clock.now
-        let result = self.state.withLock { $0.queue.request(session, now: now, timeout: timeout) }
+        let result = self.state.withLock { $0.queue.request(session, now: now, timeout: timeout, patience: patience) }
         if case .waits = result { self.setAlarm(at: now + timeout) }
         return result
     }
@@ -223,10 +226,12 @@ final class Database: AlarmTarget {
     /// Releases the write lock, or stops waiting for it.
     func releaseWriteLock(_ session: UInt64) {
         let now = self.parts.clock.now
-        let next = self.state.withLock { state in
-            state.queue.leave(session, now: now).map { (state.sessions[$0.owner], $0.ticket) }
+        let (next, refused) = self.state.withLock { state in
+            let next = state.queue.leave(session, now: now).map { (state.sessions[$0.owner], $0.ticket) }
+            return (next, exchange(&state.queue.refused, with: []).map { (state.sessions[$0.owner], $0.ticket) })
         }
         if let (session, ticket) = next { session?.writeLockGranted(ticket) }
+        for (session, ticket) in refused { session?.writeLockDenied(ticket, because: .tooManyWriters) }
     }
 
     // MARK: Alarms
@@ -246,7 +251,10 @@ final class Database: AlarmTarget {
             return state.queue.nextDeadline
         }
         if let deadline { self.setAlarm(at: deadline) }
-        for (session, expiry) in expired { session?.writeLockTimedOut(expiry) }
+        for (session, expiry) in expired {
+            session?.writeLockDenied(
+                expiry.waiter.ticket, because: .writeTimeout(waited: expiry.waited, held: expiry.held))
+        }
         self.checkpointAlarm(now: now)
         self.closeUnusedConnections(now: now)
         if self.state.withLock({ exchange(&$0.wakesLane, with: false) || $0.held != nil }) { self.lane.wake() }

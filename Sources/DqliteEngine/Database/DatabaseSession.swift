@@ -14,7 +14,7 @@ protocol DatabaseSession: AnyObject, Sendable {
     /// Describes the session, except for its part in the write lock.
     func report(now: Instant, withStatement: Bool) -> SessionReport
     func writeLockGranted(_ ticket: WriterQueue.Ticket)
-    func writeLockTimedOut(_ expiry: WriterQueue.Expiry)
+    func writeLockDenied(_ ticket: WriterQueue.Ticket, because reason: StopReason)
     /// Continues the operation after its wait for a commit or for proof of leadership has ended. The calling thread
     /// sends the response.
     func commitReached(_ ticket: UInt64, _ outcome: CommitOutcome)

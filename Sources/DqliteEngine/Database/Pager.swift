@@ -139,6 +139,8 @@ final class Pager: @unchecked Sendable {
 
     /// The digest of the database at the index that the current backfill reaches.
     var backfillDigest: UInt64 { rp_backfill_digest(self.handle) }
+    /// Frees superseded images, and returns the number of pages that the backfill would overwrite.
+    func thinBackfill() -> Int { Int(rp_backfill_thin(self.handle)) }
     func runBackfill() -> ResultCode { ResultCode(rp_backfill_run(self.handle)) }
     func endBackfill(isComplete: Bool) { rp_backfill_end(self.handle, isComplete) }
     func reset() -> ResultCode { ResultCode(rp_reset(self.handle)) }

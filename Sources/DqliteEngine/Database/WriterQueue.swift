@@ -1,4 +1,5 @@
 internal import DqliteRaft
+internal import DqliteThreads
 
 /// A FIFO queue for a database's write lock. One session holds the lock at a time.
 struct WriterQueue {
@@ -13,6 +14,7 @@ struct WriterQueue {
         var ticket: Ticket
         var since: Instant
         var deadline: Instant
+        var place: Backlog.Place
     }
 
     /// A wait that timed out.
@@ -33,16 +35,23 @@ struct WriterQueue {
     private(set) var holder: (owner: Owner, since: Instant)?
     private(set) var waiters = Queue<Waiter>()
     private var lastTicket: Ticket = 0
+    private var backlog = Backlog()
+    /// The waiters that an overload has removed. Tell their sessions, and empty this list.
+    var refused: [Waiter] = []
 
     /// Requests the lock. If the session already holds the lock, the request succeeds immediately.
-    mutating func request(_ owner: Owner, now: Instant, timeout: Duration) -> LockResult {
+    ///
+    /// - Parameter patience: The timeout of the whole request, within which its client would try again.
+    mutating func request(_ owner: Owner, now: Instant, timeout: Duration, patience: Duration? = nil) -> LockResult {
         guard let holder else {
             self.holder = (owner, now)
             return .granted
         }
         if holder.owner == owner { return .granted }
         self.lastTicket += 1
-        self.waiters.append(Waiter(owner: owner, ticket: self.lastTicket, since: now, deadline: now + timeout))
+        let place = self.backlog.place(at: Self.seconds(now), timeout: (patience ?? timeout) / .seconds(1))
+        self.waiters.append(
+            Waiter(owner: owner, ticket: self.lastTicket, since: now, deadline: now + timeout, place: place))
         return .waits(self.lastTicket)
     }
 
@@ -61,8 +70,21 @@ struct WriterQueue {
         }
         let next = self.waiters.popFirst()
         self.holder = next.map { ($0.owner, now) }
+        if let next, self.backlog.served(next.place, before: self.waiters.count, at: Self.seconds(now)) {
+            self.refuseExcess(at: Self.seconds(now))
+        }
         return next
     }
+
+    private mutating func refuseExcess(at now: Double) {
+        for rest in (0..<self.waiters.count).reversed() {
+            guard let waiter = self.waiters.popFirst() else { return }
+            let isRefused = rest > 0 && self.backlog.refuses(waiter.place, at: now)
+            if isRefused { self.refused.append(waiter) } else { self.waiters.append(waiter) }
+        }
+    }
+
+    private static func seconds(_ instant: Instant) -> Double { instant.sinceStart / .seconds(1) }
 
     /// Removes and returns the waits that have timed out.
     mutating func expire(now: Instant) -> [Expiry] {

@@ -61,6 +61,7 @@ struct ChangeWatchers {
         // A loop over `indices` would keep a second reference to the dictionary, so that each set would be copied.
         var index = self.reading.startIndex
         while index != self.reading.endIndex {
+            if pages.count > Self.maximumPages { self.reading.values[index] = nil }
             self.reading.values[index]?.formUnion(pages)
             if self.reading.values[index]?.count ?? 0 > Self.maximumPages { self.reading.values[index] = nil }
             self.reading.formIndex(after: &index)
@@ -81,21 +82,20 @@ struct ChangeWatchers {
 
 /// Tells the watchers about each entry, after readers can see it.
 extension Database {
-    func notifyWatchers(of batch: Batch, _ part: Part) {
-        // The pages of a large transaction may be on the disk.
-        guard part.count == 1, batch.pageCount > 0 else { return self.wake { $0.changedEverything() } }
+    func notifyWatchers(of batch: Batch) {
+        guard batch.pageCount > 0 else { return self.wake { $0.changedEverything() } }
         var version: UInt32?
-        if batch.number(at: 0) == 1 {
+        // Page 1 is always in memory, even if the other pages of a large transaction are not.
+        if let first = (0..<batch.pageCount).first(where: { batch.number(at: $0) == 1 }) {
             version = withUnsafeTemporaryAllocation(byteCount: Int(RP_PAGE_SIZE), alignment: 8) { page in
-                batch.read(at: 0, into: page.baseAddress!) ? Self.schemaVersion(in: page.baseAddress!) : nil
+                batch.read(at: first, into: page.baseAddress!) ? Self.schemaVersion(in: page.baseAddress!) : nil
             }
             guard version != nil else { return self.wake { $0.changedEverything() } }
         }
         self.wake { $0.applied((0..<batch.pageCount).lazy.map(batch.number(at:)), schemaVersion: version) }
     }
 
-    func notifyWatchers(of pages: [rp_page_image], _ part: Part) {
-        guard part.count == 1 else { return self.wake { $0.changedEverything() } }
+    func notifyWatchers(of pages: [rp_page_image]) {
         let version = pages.last { $0.number == 1 }.map { Self.schemaVersion(in: $0.bytes) }
         self.wake { $0.applied(pages.lazy.map(\.number), schemaVersion: version) }
     }

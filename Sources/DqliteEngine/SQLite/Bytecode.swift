@@ -18,7 +18,7 @@ enum Bytecode {
         let replacements = connection.definitions?.own.replacements ?? []
         let collations = connection.definitions?.own.collationPatterns ?? []
         var (count, start) = (0, 0)
-        return self.allInstructions(of: statement, on: connection) { opcode, handle in
+        return self.allInstructions(of: statement.sql, on: connection) { opcode, handle in
             count += 1
             // SQLite checks the progress only when a program jumps back or returns a row, so limit the length of the
             // program.
@@ -41,16 +41,39 @@ enum Bytecode {
         }
     }
 
-    /// Returns `true` if the program opens a virtual table, and `nil` if the program cannot be read.
+    /// Returns `true` if the program opens a virtual table that reads more than its arguments, and `nil` if the program
+    /// cannot be read.
     static func opensVirtualTable(_ statement: Statement, on connection: Connection) -> Bool? {
-        self.allInstructions(of: statement, on: connection) { opcode, _ in opcode != "VOpen" }.map { !$0 }
+        guard let opened = self.virtualTables(of: statement.sql, on: connection) else { return nil }
+        guard !opened.isEmpty else { return false }
+        // A connection keeps these two tables until it closes, so no other table that is open has their addresses.
+        let own = ["json_each", "json_tree"].flatMap { name -> Set<String> in
+            // A view or an ordinary table with that name takes no arguments, but a virtual table can.
+            let isTable = sqlite3_table_column_metadata(connection.handle, nil, name, nil, nil, nil, nil, nil, nil)
+            guard isTable != SQLITE_OK, connection.definitions?.own.record.versions[DefinitionKey(.module, name)] == nil
+            else { return [] }
+            return self.virtualTables(of: "SELECT 1 FROM \(name)('[]')", on: connection) ?? []
+        }
+        return self.virtualTables(of: statement.sql, on: connection).map { !$0.isSubset(of: own) }
+    }
+
+    /// Returns the operands with which a program opens virtual tables. Each contains the address of its table.
+    private static func virtualTables(of sql: String, on connection: Connection) -> Set<String>? {
+        var tables: Set<String> = []
+        let isComplete = self.allInstructions(of: sql, on: connection) { opcode, handle in
+            guard opcode == "VOpen" else { return true }
+            guard let operand = sqlite3_column_text(handle, 5), operand.pointee != 0 else { return false }
+            tables.insert(String(cString: operand))
+            return true
+        }
+        return isComplete == true ? tables : nil
     }
 
     /// Returns `true` if the program or one of its triggers resolves a conflict with FAIL, and `nil` if the program
     /// cannot be read.
     static func mayFailWithoutUndoing(_ statement: Statement, on connection: Connection) -> Bool? {
         // The second operand is the resolution, and SQLite's `OE_Fail` is 3.
-        self.allInstructions(of: statement, on: connection) { opcode, handle in
+        self.allInstructions(of: statement.sql, on: connection) { opcode, handle in
             (opcode != "Halt" && opcode != "HaltIfNull") || sqlite3_column_int(handle, 3) != 3
         }.map { !$0 }
     }
@@ -59,7 +82,7 @@ enum Bytecode {
     /// SQLite expects no error, and keeps no journal with which it could undo the statement alone.
     static func expectsErrors(_ statement: Statement, on connection: Connection) -> Bool? {
         // The operands are the result code and the resolution, and SQLite's `OE_Abort` is 2.
-        self.allInstructions(of: statement, on: connection) { opcode, handle in
+        self.allInstructions(of: statement.sql, on: connection) { opcode, handle in
             guard opcode == "Halt" || opcode == "HaltIfNull" else {
                 return opcode != "Function" && opcode != "PureFunc"
             }
@@ -71,12 +94,12 @@ enum Bytecode {
     ///
     /// - Parameter satisfy: Receives the opcode, and a statement whose row describes the instruction.
     private static func allInstructions(
-        of statement: Statement, on connection: Connection, satisfy: (String, OpaquePointer) -> Bool
+        of sql: String, on connection: Connection, satisfy: (String, OpaquePointer) -> Bool
     ) -> Bool? {
         connection.authorizer.isOff = true
         defer { connection.authorizer.isOff = false }
         var handle: OpaquePointer?
-        let result = sqlite3_prepare_v2(connection.handle, "EXPLAIN \(statement.sql)", -1, &handle, nil)
+        let result = sqlite3_prepare_v2(connection.handle, "EXPLAIN \(sql)", -1, &handle, nil)
         guard result == SQLITE_OK, let handle else { return nil }
         defer { sqlite3_finalize(handle) }
         while true {

@@ -23,6 +23,7 @@ public final class EngineSession: Sendable {
         /// When to try again to close a session that an administrator has ended, or `nil` if none has.
         var endCheck: Instant?
         var slowness: SlowStatement
+        var resultCheck: ResultCheck?
 
         var isDispensable: Bool { self.claims == 0 && self.machine.isIdle }
         /// When the running operation has to be reported as slow, or `nil` if it never has to be.
@@ -100,7 +101,11 @@ public final class EngineSession: Sendable {
     package func run(
         _ kind: RequestKind, revision: UInt8, request: any RequestBytes, context: RequestContext, sink: any ResponseSink
     ) {
-        if context.awaitsChange { return self.awaitChange(sink) }
+        if context.awaitsChange {
+            guard let check = ResultCheck(of: self, request, context, sink) else { return self.awaitChange(sink) }
+            self.state.withLock { $0.resultCheck = check }
+            return check.wait()
+        }
         self.run(timeout: context.timeout, sink) { () throws(EngineError) in
             try Execution(
                 kind, revision: revision, request: request, encoding: self.runner.encoding, context: context, sink: sink
@@ -109,14 +114,28 @@ public final class EngineSession: Sendable {
     }
 
     /// Closes the held snapshot, and responds when a commit may have changed what was read from it.
-    private func awaitChange(_ sink: any ResponseSink) {
+    func awaitChange(_ sink: any ResponseSink) {
         guard let pages = self.runner.snapshot.end(),
             self.database.watchers.withLock({ $0.wait(self.number, for: pages, sink) })
         else { return sink.changed() }
         if self.isOver { self.endWait(because: .closing) }
     }
 
-    private func endWait(because reason: StopReason) {
+    /// Runs the reads of a ``ResultCheck``. The caller may be the thread that applies entries.
+    func runOnPool(_ request: any RequestBytes, _ context: RequestContext, sink: ResultCheck) {
+        self.run(timeout: nil, sink, mayUseCaller: false) { () throws(EngineError) in
+            try Execution(.querySQL, revision: 0, request: request, encoding: .protobuf, context: context, sink: sink)
+        }
+    }
+
+    func endResultCheck() {
+        self.state.withLock { $0.resultCheck = nil }
+        _ = self.runner.snapshot.end()
+        self.database.watchers.withLock { $0.endReading(self.number) }
+    }
+
+    func endWait(because reason: StopReason) {
+        self.state.withLock { $0.resultCheck }?.stop(because: reason)
         guard let sink = self.database.watchers.withLock({ $0.endWait(self.number) }) else { return }
         self.clock.perform { sink.failure(EngineError(reason)) }
     }
@@ -133,11 +152,14 @@ public final class EngineSession: Sendable {
         }
     }
 
-    private func run(timeout: Duration?, _ sink: any ResponseSink, decode: () throws(EngineError) -> Execution) {
+    private func run(
+        timeout: Duration?, _ sink: any ResponseSink, mayUseCaller: Bool = true,
+        decode: () throws(EngineError) -> Execution
+    ) {
         let operation: Execution
         do { operation = try decode() } catch { return sink.failure(error) }
         let mayRun =
-            operation.kind != .prepare && self.runner.configuration.runsShortReadsOnCaller
+            mayUseCaller && operation.kind != .prepare && self.runner.configuration.runsShortReadsOnCaller
             && self.runner.configuration.callerMayRunSQL()
         self.act {
             $0.run(operation, as: operation.firstSlice, timeout: timeout, now: self.clock.now, mayRun: mayRun)
@@ -288,9 +310,8 @@ extension EngineSession: DatabaseSession {
         self.act { $0.writeLockGranted(ticket, now: self.clock.now) }
     }
 
-    func writeLockTimedOut(_ expiry: WriterQueue.Expiry) {
-        let reason = StopReason.writeTimeout(waited: expiry.waited, held: expiry.held)
-        self.act { $0.writeLockTimedOut(expiry.waiter.ticket, reason: reason) }
+    func writeLockDenied(_ ticket: WriterQueue.Ticket, because reason: StopReason) {
+        self.act { $0.writeLockTimedOut(ticket, reason: reason) }
     }
 
     func commitReached(_ ticket: UInt64, _ outcome: CommitOutcome) {
@@ -315,6 +336,7 @@ extension EngineSession: DatabaseSession {
         if isEnded { self.continueEnding(now: now) }
         self.act { $0.alarm(now: now) }
         self.runner.snapshot.alarm(now: now)
+        self.state.withLock { $0.resultCheck }?.alarm(now: now)
         if case .pool(let kind)? = self.state.withLock({ $0.machine.scheduledPlace }) {
             self.pool.makeSpace(for: self.owner, kind: kind)
         }

@@ -164,7 +164,7 @@ final class Execution: @unchecked Sendable {
         self.context = context
         self.replacement = replacement
         self.sink = sink
-        let batch = context.isBatch ? try AtomicBatch(bytes) : nil
+        let batch = context.isBatch ? try AtomicBatch(bytes, context) : nil
         self.batch = batch
         let statement = batch == nil ? bytes : UnsafeRawBufferPointer(start: nil, count: 0)
         self.script =
@@ -180,7 +180,7 @@ final class Execution: @unchecked Sendable {
     var firstSlice: JobKind {
         switch self.kind {
         case .exec, .execSQL, .prepare: .preparation
-        default: self.context.isBatch ? .preparation : .query
+        default: self.context.isBatch && !self.context.holdsSnapshot ? .preparation : .query
         }
     }
 }

@@ -21,8 +21,12 @@ package struct RequestContext: Hashable, Sendable {
     package var wantsDeclaredTypes = false
     /// Whether the last response has a `StatementEnd`.
     package var wantsEnd = false
-    /// Whether the body of a QuerySQL request is that of an AtomicBatchRequest.
+    /// Whether the result of a query on the session's snapshot has a digest.
+    package var wantsDigest = false
+    /// Whether the body of a QuerySQL request is that of an AtomicBatchRequest or an OptimisticBatchRequest.
     package var isBatch = false
+    /// Whether the body can have checked reads.
+    package var checksReads = false
     /// Whether the response need not wait for earlier transactions while the session holds the write lock.
     package var acceptsEarlyResponse = false
     /// The ID of an exactly-once write, or `nil` for other requests.
@@ -46,7 +50,7 @@ package struct RequestContext: Hashable, Sendable {
         self.minimumIndex = LogIndex(header.minimumCommitIndex)
         (self.holdsSnapshot, self.awaitsChange) = (header.holdsSnapshot, header.awaitsChange)
         (self.wantsDeclaredTypes, self.acceptsEarlyResponse) = (header.wantsDeclaredTypes, header.acceptsEarlyResponse)
-        self.wantsEnd = header.wantsEnd
+        (self.wantsEnd, self.wantsDigest) = (header.wantsEnd, header.wantsDigest && header.holdsSnapshot)
         guard header.exactlyOnceSession != 0 else { return }
         self.write = WriteID(session: header.exactlyOnceSession, sequence: header.exactlyOnceSequence)
         if header.resolveAfter != 0 { self.resolvesAfter = LogIndex(header.resolveAfter) }

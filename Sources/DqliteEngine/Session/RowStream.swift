@@ -31,6 +31,8 @@ struct RowStream {
     private(set) var hasStepped = false
     /// Whether the number of columns has changed since the last run of the statement.
     private(set) var columnsHaveChanged = false
+    /// Receives the rows too, if it is set before the first step.
+    var digest: RowsDigest?
 
     /// Passes rows to the output until the statement ends, the output pauses the result, or the rest has to run later.
     ///
@@ -52,7 +54,11 @@ struct RowStream {
                     self.columnsHaveChanged = !statement.refreshColumns(withTypes: Output.hasColumnTypes)
                 }
                 self.next = result == SQLITE_ROW ? .row : .end
-                if result == SQLITE_DONE { return .statementEnded }
+                if result == SQLITE_DONE {
+                    self.digest?.addColumns(of: statement)
+                    return .statementEnded
+                }
+                if self.digest?.addRow(of: statement) == false { return .failed(ResultCode(SQLITE_NOMEM)) }
                 continue
             case .row:
                 outcome = output.add(statement)

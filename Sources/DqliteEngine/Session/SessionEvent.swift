@@ -18,4 +18,6 @@ package enum SessionEvent: Sendable {
     case limit(SessionReport, reason: String)
     /// A session has given up waiting for the write lock.
     case lockTimeout(holder: SessionReport, waiter: SessionReport)
+    /// A writer was refused, because more arrive than the database can run.
+    case overload(database: String)
 }

@@ -8,7 +8,7 @@ extension StatementRunner {
     /// could otherwise find the snapshot outdated.
     var batchNeedsWriteLock: Bool {
         let execution = self.running
-        return execution.batch != nil && !self.isInTransaction && execution.context.writeDenial == nil
+        return execution.batch?.mayWrite == true && !self.isInTransaction && execution.context.writeDenial == nil
             && self.mode != .readOnly
     }
 
@@ -20,12 +20,16 @@ extension StatementRunner {
                 code: FailureCode.error,
                 message: "a batch is a transaction already, so it cannot begin or end a transaction or a savepoint")
         }
-        if statement.columnCount > 0 {
+        if execution.batch?.isChecking == true {
+            guard !statement.traits.contains(.writes) else {
+                throw EngineError(code: FailureCode.readOnly, message: "it is a write")
+            }
+        } else if statement.columnCount > 0 {
             execution.run.held = HeldResult(
                 limit: self.configuration.maximumHeldResult - (execution.batch?.size ?? 0),
                 memory: self.database.parts.sessionMemory)
         }
-        guard execution.batch?.scope == nil else { return }
+        guard execution.batch?.scope == nil, !self.holdsSnapshot else { return }
         let scope = self.isInTransaction ? AtomicBatch.Scope.savepoint : .transaction
         let begin = self.holdsWriteLock ? "BEGIN IMMEDIATE" : "BEGIN"
         try self.control(scope == .savepoint ? "SAVEPOINT \(Self.batchSavepoint)" : begin, on: connection)
@@ -37,16 +41,21 @@ extension StatementRunner {
     /// - Returns: `nil` if another statement follows.
     func endInBatch(_ statement: Statement, on connection: Connection) throws(EngineError) -> SliceEnd? {
         let execution = self.running
-        var result = self.result
-        if !statement.traits.contains(.changesRows) { result.rowsAffected = 0 }
-        let rows = execution.run.held
-        rows?.end()
-        execution.run = Execution.Run(view: .overlay)
-        try execution.batch?.add(result, rows: rows)
+        let (rows, digest) = (execution.run.held, execution.run.stream.digest)
+        execution.run = Execution.Run(view: execution.run.view)
+        if let digest {
+            try self.check(digest)
+        } else {
+            var result = self.result
+            if !statement.traits.contains(.changesRows) { result.rowsAffected = 0 }
+            rows?.end()
+            try execution.batch?.add(result, rows: rows)
+        }
         if let script = execution.batch?.script {
             (execution.script, execution.rest, execution.stage) = (script, script, .compile)
             return nil
         }
+        if self.holdsSnapshot { return .finished(.empty) }
         let commits = execution.batch?.scope == .transaction
         let commitsTemporary = commits && connection.isWritingTemporary
         try connection.definitions?.checkCommit()
@@ -55,6 +64,27 @@ extension StatementRunner {
         if commitsTemporary { execution.effects.hasChangedSession = true }
         if commits { execution.effects.hasChangedTransaction = false }
         return self.endBatch()
+    }
+
+    /// Ends a checked read (rule 69).
+    private func check(_ digest: RowsDigest) throws(EngineError) {
+        if self.running.batch?.check(digest.bytes) == true { return }
+        #if PlantedDefects
+            if self.has(self.holdsSnapshot ? .keepsWaitingAfterChange : .ignoresLastRead),
+                self.running.batch?.isChecking == false
+            {
+                return
+            }
+        #endif
+        throw EngineError(code: FailureCode.changedRead, message: "the result of a checked read has changed")
+    }
+
+    /// Returns the error of a batch whose checked read has failed. Its client has seen rows instead.
+    static func failureOfCheck(_ error: EngineError) -> EngineError {
+        guard error.code != FailureCode.notLeader else { return error }
+        var changed = error
+        (changed.code, changed.message) = (FailureCode.changedRead, "a checked read has failed: \(error.message)")
+        return changed
     }
 
     /// Returns the response of a batch whose statements have all run.

@@ -19,7 +19,10 @@ extension StatementRunner {
         if reason.isLimit { return self.database.reportLimit(EngineError(reason).message, of: self.number) }
         guard case .awaitsWriteLock? = self.execution?.stage else { return }
         switch reason {
-        case .writeTimeout, .timedOut: self.database.reportLockTimeout(of: self.number, ifHeldFor: .zero)
+        case .tooManyWriters: self.configuration.sessionEvents?(.overload(database: self.database.name))
+        // A holder that has only just got the lock is not the cause.
+        case .writeTimeout(let waited, _), .timedOut(let waited):
+            self.database.reportLockTimeout(of: self.number, ifHeldFor: waited / 8)
         // Clients also enforce their timeouts by interrupting their requests.
         case .interrupted:
             guard let slow = self.configuration.slowStatement else { return }

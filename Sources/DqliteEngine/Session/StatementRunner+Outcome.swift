@@ -45,6 +45,11 @@ extension StatementRunner {
     /// Returns the bytes that follow the rows of a statement that has ended.
     func trailer(of statement: Statement) -> [UInt8] {
         let execution = self.running
+        if let digest = execution.run.stream.digest {
+            var rows = RowsResponse()
+            rows.digest = digest.bytes
+            return rows.protobufBytes()
+        }
         guard execution.context.wantsEnd, !execution.context.isBatch, execution.run.view == .overlay else { return [] }
         self.noteCommits()
         guard var end = self.end else { return [] }

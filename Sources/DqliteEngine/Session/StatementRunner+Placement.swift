@@ -59,7 +59,7 @@ extension StatementRunner {
         // Exec requests nearly always write, and queries almost never do.
         let isForOverlay =
             self.isPinned || kind == .exec || kind == .execSQL || execution.run.needsOverlay
-            || execution.context.isBatch
+            || execution.context.isBatch && !self.holdsSnapshot
         var view = isForOverlay ? Connection.View.overlay : .committed
         guard let sql = execution.script.sql else {
             guard let prepared = self.prepared else { throw Self.unknownStatement(execution.script.statementID) }

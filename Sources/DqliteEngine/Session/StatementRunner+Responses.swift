@@ -46,6 +46,7 @@ extension StatementRunner {
             self.database.releaseWriteLock(self.number)
             if let statement = execution.run.statement { self.overlay?.connection.resetChanges(of: statement) }
         }
+        let isChecking = execution.batch?.isChecking == true
         let position = self.abandonBatch()
         if let reason, self.rollsBack(reason) { self.overlay?.connection.rollBack() }
         switch (error, reason) {
@@ -53,7 +54,7 @@ extension StatementRunner {
         case (_, let reason?): return .stopped(reason, moment)
         case (.failure(var error), nil):
             error.failedStatement = position ?? 0
-            return .failure(error)
+            return .failure(isChecking && error.code != FailureCode.changedRead ? Self.failureOfCheck(error) : error)
         default: return error
         }
     }

@@ -22,7 +22,7 @@ extension StatementRunner {
                         sqlite3_set_last_insert_rowid(overlay.connection.handle, Connection.noRowID)
                     }
                 }
-                if execution.batch?.position == 0 { return self.endBatch() }
+                if execution.context.isBatch, execution.batch?.script == nil { return self.endBatch() }
                 execution.stage = .compile
             case .compile:
                 self.stopFlag.takeTurns()
@@ -55,7 +55,11 @@ extension StatementRunner {
                 if isInBatch { try self.beginInBatch(statement, on: connection) }
                 try self.bind()
                 try self.work(for: statement, on: connection)
-                if isInBatch ? execution.run.held != nil : execution.kind == .query || execution.kind == .querySQL {
+                let isCheck = execution.batch?.isChecking == true
+                if isCheck || execution.context.wantsDigest { execution.run.stream.digest = RowsDigest() }
+                if isInBatch
+                    ? isCheck || execution.run.held != nil : execution.kind == .query || execution.kind == .querySQL
+                {
                     execution.stage = .rows
                     if let end = try self.streamRows(at: thread) { return end }
                     continue
@@ -137,7 +141,8 @@ extension StatementRunner {
             // An import may restore a backup of a database that already had such a name.
             if !self.database.exists, execution.replacement == nil { try DatabaseName.checkNew(self.database.name) }
             try self.database.checkCreation()
-            switch self.database.requestWriteLock(for: self.number, timeout: self.writeTimeout) {
+            let patience = execution.context.timeout
+            switch self.database.requestWriteLock(for: self.number, timeout: self.writeTimeout, patience: patience) {
             case .granted: self.holdsWriteLock = true
             case .waits(let ticket): return ticket
             }
@@ -375,6 +380,7 @@ extension StatementRunner {
 
     /// Encodes rows, and passes them to the receiver.
     private func passRows(of statement: Statement) -> RowStream.End {
+        if self.running.batch?.isChecking == true { return self.passRows(of: statement, to: DroppedRows()) }
         let (parts, receiver) = (self.running.run.parts, self.receiver)
         let partSize = self.running.context.isBatch ? .max : self.configuration.partSize
         switch self.encoding {

@@ -19,6 +19,8 @@ enum StopReason: Equatable, Sendable {
     case overloaded
     /// The write lock was not available in time.
     case writeTimeout(waited: Duration, held: Duration)
+    /// More writers arrive than can have the write lock in time.
+    case tooManyWriters
     case transactionTooLong(Duration)
     case transactionIdle(Duration)
     case resultNotRead(Duration)
@@ -43,7 +45,7 @@ enum StopReason: Equatable, Sendable {
         case .transactionTooLong, .transactionIdle, .closing, .ended, .engineClosing, .overlayLost, .snapshotTooOld:
             true
         case .resultNotRead, .interrupted, .timedOut, .statementTooLong, .threadNeeded, .overlapping, .overloaded,
-            .writeTimeout:
+            .writeTimeout, .tooManyWriters:
             false
         }
     }
@@ -54,7 +56,7 @@ enum StopReason: Equatable, Sendable {
         case .statementTooLong, .threadNeeded, .transactionTooLong, .transactionIdle, .resultNotRead, .snapshotTooOld:
             true
         case .interrupted, .timedOut, .closing, .ended, .engineClosing, .overlapping, .overloaded, .writeTimeout,
-            .overlayLost:
+            .overlayLost, .tooManyWriters:
             false
         }
     }
@@ -97,6 +99,11 @@ extension EngineError {
                 code: FailureCode.busy,
                 message: "database is locked: another session has been writing for \(held.text); "
                     + "this one waited for \(waited.text)")
+        case .tooManyWriters:
+            self.init(
+                code: FailureCode.busy,
+                message: "database is locked: it is overloaded, because more writes arrive than it can run")
+            self.isOverload = true
         case .transactionTooLong(let limit):
             self.init(
                 code: FailureCode.abortRollback,

@@ -53,7 +53,7 @@ extension EngineError {
         var failure = FailureResponse(code: self.code, message: self.message, outcome: self.outcome)
         (failure.awaitedWriteLock, failure.failedStatement) = (self.awaitedWriteLock, UInt64(self.failedStatement))
         (failure.unknownRequest, failure.isSafeToLog) = (self == .unknownRequest, !self.mayQuote)
-        (failure.end, failure.awaitsDefinition) = (self.end, self.awaitsDefinition)
+        (failure.end, failure.awaitsDefinition, failure.isOverload) = (self.end, self.awaitsDefinition, self.isOverload)
         return .failure(failure)
     }
 }

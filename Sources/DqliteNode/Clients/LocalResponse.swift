@@ -68,7 +68,8 @@ extension NodeState {
             return self.change(.transfer(transfer.serverID == 0 ? nil : NodeID(transfer.serverID)))
         // The connection or the caller handles these requests, or passes them to the engine.
         case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .cancel, .grant, .closeSession, .batch,
-            .resolve, .resolveRows, .awaitChange, .atomicBatch, .listSessions, .endSession, .deleteDatabase:
+            .resolve, .resolveRows, .awaitChange, .atomicBatch, .optimisticBatch, .listSessions, .endSession,
+            .deleteDatabase:
             return .now(EngineError.unknownRequest.response)
         }
     }

@@ -6,12 +6,13 @@ import NIOCore
 
 /// Logs what clients do to each other and to databases, and what the node does to them. See `docs/monitoring.md`.
 final class SessionLog: Sendable {
-    private enum Kind { case slow, limit, lockTimeout, ended, deleted, mayBeDeleted }
+    private enum Kind { case slow, limit, lockTimeout, overload, ended, deleted, mayBeDeleted }
 
     private let logger: Logger
     private let rate = LogRate<Kind>()
+    private let refusals: NodeMetrics.Tally
 
-    init(logger: Logger) { self.logger = logger }
+    init(logger: Logger, refusals: NodeMetrics.Tally = .init()) { (self.logger, self.refusals) = (logger, refusals) }
 
     @Sendable func log(_ event: SessionEvent) {
         switch event {
@@ -28,6 +29,11 @@ final class SessionLog: Sendable {
             let message: Logger.Message = "A writer has timed out, because this session holds the write lock"
             self.log(.lockTimeout, .warning, message, about: "\(holder.number)") {
                 holder.metadata.merging(waiter.client.metadata(as: "waiter")) { $1 }
+            }
+        case .overload(let database):
+            self.refusals.increment()
+            self.log(.overload, .warning, "Refused a write, because the database is overloaded", about: database) {
+                ["dqlite.database": "\(database)"]
             }
         }
     }

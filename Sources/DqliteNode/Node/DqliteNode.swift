@@ -198,7 +198,7 @@ public final class DqliteNode: Service {
                 listChecksum: founders?.checksum ?? 0)
             (node.secret, node.requiresTLS) = (self.configuration.clusterSecret, self.configuration.requiresTLS)
             node.secret?.previous = self.configuration.previousSecret
-            let member = try await self.startMember(node, in: directory, forms: founders != nil)
+            let member = try await self.startMember(node, in: directory, forms: founders != nil, metrics: metrics)
             place = Place(address: channel.localAddress ?? socketAddress, id: id)
             self.member.withLock { $0 = member }
             let clients = NodeState(
@@ -418,7 +418,9 @@ public final class DqliteNode: Service {
     /// - Parameters:
     ///   - node: The identity of this node, without the ID of its data directory.
     ///   - forms: Whether the node forms a cluster with the nodes in a list.
-    private func startMember(_ node: Greeter.Node, in directory: DataDirectory, forms: Bool) async throws -> Member {
+    private func startMember(_ node: Greeter.Node, in directory: DataDirectory, forms: Bool, metrics: NodeMetrics)
+        async throws -> Member
+    {
         let logger = self.logger
         return try await Self.blocking { [configuration = self.configuration] in
             do {
@@ -435,7 +437,7 @@ public final class DqliteNode: Service {
                 node.version = configuration.newestVersion
                 let member = try Member(
                     configuration: configuration, node: node, promise: promise, directory: directory,
-                    watchers: self.watchers, logger: logger)
+                    watchers: self.watchers, metrics: metrics, logger: logger)
                 do {
                     // A response to a leader contains the promise, so make it durable before the node responds.
                     try directory.setIdentity(

@@ -31,6 +31,10 @@ extension DqliteNodeConfiguration {
         // golden ratio keeps the shares of small IDs far apart.
         let share = 1 - Double((id.rawValue &* 0x9e37_79b9_7f4a_7c15) >> 48) / Double(4 << 16)
         engine.checkpointPages = Int((Double(min(self.storage.checkpointPages, 1 << 40)) * share).rounded(.up))
+        if self.storage.chosen.checkpointPages == nil {
+            // A restart redoes these pages, so a larger log does not raise their number.
+            engine.postponedPages = Int(Double(min(self.log.maximumLogSize, 1 << 30) / 4 / 4096) * share)
+        }
         engine.checkpointIdleLimit = self.storage.checkpointIdleLimit * share
         return engine
     }

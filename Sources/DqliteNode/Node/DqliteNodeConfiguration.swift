@@ -218,7 +218,7 @@ public struct DqliteNodeConfiguration: Sendable {
         public var sessionsPerConnection = 320
         /// The maximum number of concurrent reads, and that of concurrent writes, in session 0 of a connection in the
         /// protobuf encoding. Further requests wait. A query counts until it has sent its first rows.
-        public var statelessRequestsPerConnection = 8
+        public var statelessRequestsPerConnection = 64
         /// The number of unread response bytes on a connection at which its results pause until the client reads them.
         /// At four times the limit, the node stops reading requests from the connection.
         public var pendingBytesPerConnection = 256 << 10
@@ -350,7 +350,14 @@ public struct DqliteNodeConfiguration: Sendable {
         /// The number of committed pages of 4 KiB that the database file may lack before a checkpoint copies them
         /// there: at most 2^30. Each node lowers this limit and the next one by up to a quarter, depending on its ID,
         /// so that the nodes do not wait for their disks at the same moment.
-        public var checkpointPages = 4096
+        ///
+        /// If you do not set it, it is 4096, but at most an eighth of ``hardMemoryLimit``, and one database at a time
+        /// waits longer if its changes are scattered over its file: until its pages need three eighths of that limit,
+        /// or its entries a quarter of ``maximumLogSize``.
+        public var checkpointPages: Int {
+            get { self.chosen.checkpointPages ?? max(1, min(4096, self.hardMemoryLimit / 8 / 4096)) }
+            set { self.chosen.checkpointPages = newValue }
+        }
         /// The time after which a checkpoint runs regardless of the number of pages. Otherwise, an idle database would
         /// prevent the log from being truncated.
         public var checkpointIdleLimit = Duration.seconds(30)
@@ -365,6 +372,7 @@ public struct DqliteNodeConfiguration: Sendable {
         /// The sizes that were set. The others depend on them and on ``memory``.
         struct Chosen: Sendable, Hashable {
             var batchesInFlight: Int?
+            var checkpointPages: Int?
             var maximumTransactionSize: Int?
             var maximumTemporarySize: Int?
             var softMemoryLimit: Int?

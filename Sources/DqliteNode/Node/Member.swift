@@ -30,6 +30,7 @@ final class Member: Sendable {
     private let start: Raft.Start
     let logger: Logger
     let watchers: LeadershipWatchers
+    private let metrics: NodeMetrics
     let state: Watchers<MemberState>
     /// The tasks that respond to requests.
     let tasks = TaskOwner()
@@ -50,11 +51,11 @@ final class Member: Sendable {
     ///     node.
     init(
         configuration: DqliteNodeConfiguration, node: Greeter.Node, promise: Duration, directory: DataDirectory,
-        watchers: LeadershipWatchers, logger: Logger
+        watchers: LeadershipWatchers, metrics: NodeMetrics, logger: Logger
     ) throws {
         let state = watchers.makeMemberState()
         let failed: @Sendable (String) -> Void = { state.fail($0) }
-        self.watchers = watchers
+        (self.watchers, self.metrics) = (watchers, metrics)
         self.state = state
         self.id = NodeID(node.id)
         self.address = node.address
@@ -157,7 +158,7 @@ final class Member: Sendable {
         configuration.endTerm = { [weak driver = self.driver] in driver?.append(.endTerm($0)) }
         configuration.shortageOnOthers = { [weak self] in self?.shortageOnOthers(of: $0) }
         configuration.progressed = LargeWriteLog(logger: self.logger).progressed
-        configuration.sessionEvents = SessionLog(logger: self.logger).log
+        configuration.sessionEvents = SessionLog(logger: self.logger, refusals: self.metrics.refusedWrites).log
         configuration.slowStatement = min(self.configuration.storage.slowStatement, .seconds(365 * 86_400))
         // An ID from another member, or from before a restart, must not name a session of this engine.
         configuration.sessionNumberBase = .random(in: (1 << 44)..<(15 << 44))

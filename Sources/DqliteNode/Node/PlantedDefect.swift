@@ -17,7 +17,7 @@
         case acknowledgesBeforeDurable, removesAnyVote, leadsWithoutApplying, suspicionEndsPromise
         case confirmsEarlyResponses, keepsProofAfterRestart, trustsSnapshotBeforeItOpens, takesAnyCommitAsProof
         case hidesLostSession, deniesStatementThatRan, provesOnlySomeErrors, reservesOnlyWhenApplied
-        case ignoresFailedRead, usesAnyVersion
+        case ignoresFailedRead, usesAnyVersion, ignoresLastRead, keepsWaitingAfterChange
         /// A node in repair forgets to which cluster its old files belong (rule 45).
         case formsDuringRepair
         /// These break rule 66.
@@ -46,6 +46,8 @@
             case .reservesOnlyWhenApplied: .reservesOnlyWhenApplied
             case .ignoresFailedRead: .ignoresFailedRead
             case .usesAnyVersion: .usesAnyVersion
+            case .ignoresLastRead: .ignoresLastRead
+            case .keepsWaitingAfterChange: .keepsWaitingAfterChange
             default: []
             }
         }

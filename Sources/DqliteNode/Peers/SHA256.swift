@@ -1,33 +1,18 @@
-/// SHA-256 (FIPS 180-4) and HMAC-SHA-256 (RFC 2104), for short inputs.
+import CChecksum
+
+/// SHA-256 (FIPS 180-4) and HMAC-SHA-256 (RFC 2104).
 ///
 /// On Linux, swift-crypto compiles its own copy of BoringSSL, which takes minutes. Programs without TLS must not need
 /// BoringSSL, and those with TLS would build it twice. The tests compare this code with swift-crypto.
 enum SHA256 {
     static let size = 32
     private static let blockSize = 64
-    private static let initial: [UInt32] = [
-        0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19,
-    ]
-    private static let constants: [UInt32] = [
-        0x428a_2f98, 0x7137_4491, 0xb5c0_fbcf, 0xe9b5_dba5, 0x3956_c25b, 0x59f1_11f1, 0x923f_82a4, 0xab1c_5ed5,
-        0xd807_aa98, 0x1283_5b01, 0x2431_85be, 0x550c_7dc3, 0x72be_5d74, 0x80de_b1fe, 0x9bdc_06a7, 0xc19b_f174,
-        0xe49b_69c1, 0xefbe_4786, 0x0fc1_9dc6, 0x240c_a1cc, 0x2de9_2c6f, 0x4a74_84aa, 0x5cb0_a9dc, 0x76f9_88da,
-        0x983e_5152, 0xa831_c66d, 0xb003_27c8, 0xbf59_7fc7, 0xc6e0_0bf3, 0xd5a7_9147, 0x06ca_6351, 0x1429_2967,
-        0x27b7_0a85, 0x2e1b_2138, 0x4d2c_6dfc, 0x5338_0d13, 0x650a_7354, 0x766a_0abb, 0x81c2_c92e, 0x9272_2c85,
-        0xa2bf_e8a1, 0xa81a_664b, 0xc24b_8b70, 0xc76c_51a3, 0xd192_e819, 0xd699_0624, 0xf40e_3585, 0x106a_a070,
-        0x19a4_c116, 0x1e37_6c08, 0x2748_774c, 0x34b0_bcb5, 0x391c_0cb3, 0x4ed8_aa4a, 0x5b9c_ca4f, 0x682e_6ff3,
-        0x748f_82ee, 0x78a5_636f, 0x84c8_7814, 0x8cc7_0208, 0x90be_fffa, 0xa450_6ceb, 0xbef9_a3f7, 0xc671_78f2,
-    ]
 
     static func hash(_ message: [UInt8]) -> [UInt8] {
-        var padded = message + [0x80]
-        padded.append(contentsOf: repeatElement(0, count: (120 - padded.count % Self.blockSize) % Self.blockSize))
-        padded += Self.bytes(of: UInt64(message.count) * 8)
-        var state = Self.initial
-        for start in stride(from: 0, to: padded.count, by: Self.blockSize) {
-            Self.compress(padded[start..<start + Self.blockSize], into: &state)
-        }
-        return state.flatMap { Self.bytes(of: $0) }
+        var (hash, digest) = (dq_sha256_begin(), [UInt8](repeating: 0, count: Self.size))
+        dq_sha256_add(&hash, message, message.count)
+        dq_sha256_end(hash, &digest)
+        return digest
     }
 
     /// Returns the HMAC-SHA-256 of a message.
@@ -35,34 +20,5 @@ enum SHA256 {
         var block = key.count > Self.blockSize ? Self.hash(key) : key
         block.append(contentsOf: repeatElement(0, count: Self.blockSize - block.count))
         return Self.hash(block.map { $0 ^ 0x5c } + Self.hash(block.map { $0 ^ 0x36 } + message))
-    }
-
-    private static func compress(_ block: ArraySlice<UInt8>, into state: inout [UInt32]) {
-        var words = stride(from: block.startIndex, to: block.endIndex, by: 4).map { start in
-            block[start..<start + 4].reduce(0) { $0 << 8 | UInt32($1) }
-        }
-        for index in 16..<64 {
-            let (old, new) = (words[index - 15], words[index - 2])
-            let first = Self.rotate(old, 7) ^ Self.rotate(old, 18) ^ old >> 3
-            let second = Self.rotate(new, 17) ^ Self.rotate(new, 19) ^ new >> 10
-            words.append(words[index - 16] &+ first &+ words[index - 7] &+ second)
-        }
-        // The names `a` to `h` come from the standard.
-        var (a, b, c, d) = (state[0], state[1], state[2], state[3])
-        var (e, f, g, h) = (state[4], state[5], state[6], state[7])
-        for index in 0..<64 {
-            let first =
-                h &+ (Self.rotate(e, 6) ^ Self.rotate(e, 11) ^ Self.rotate(e, 25)) &+ (e & f ^ ~e & g)
-                &+ Self.constants[index] &+ words[index]
-            let second = (Self.rotate(a, 2) ^ Self.rotate(a, 13) ^ Self.rotate(a, 22)) &+ (a & b ^ a & c ^ b & c)
-            (a, b, c, d, e, f, g, h) = (first &+ second, a, b, c, d &+ first, e, f, g)
-        }
-        for (index, value) in [a, b, c, d, e, f, g, h].enumerated() { state[index] &+= value }
-    }
-
-    private static func rotate(_ word: UInt32, _ count: UInt32) -> UInt32 { word >> count | word << (32 - count) }
-
-    private static func bytes(of number: some FixedWidthInteger) -> [UInt8] {
-        withUnsafeBytes(of: number.bigEndian) { Array($0) }
     }
 }

@@ -57,7 +57,9 @@ package struct Caller: Sendable {
     /// Returns the response to the OpenRequest in the protobuf encoding.
     func opened() -> DatabaseResponse {
         var response = DatabaseResponse(
-            features: [.sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions])
+            features: [
+                .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
+            ])
         let configuration = self.node.cluster.view.configuration
         guard configuration.version >= .receipts, let number = self.node.storage.beginWriteSession() else {
             return response

@@ -11,17 +11,24 @@ package struct RequestEnvelope: Sendable {
     package var body: ByteBuffer
     /// Whether the request was an AwaitChangeRequest. The engine ends it with a result, but its response is empty.
     package private(set) var omitsResult = false
-    /// Whether the request was an AtomicBatchRequest, which the engine runs as a query.
+    /// Whether the request was an AtomicBatchRequest or an OptimisticBatchRequest, which the engine runs as queries.
     private(set) var isBatch = false
+    /// Whether the body can have checked reads.
+    private(set) var checksReads = false
 
     package init(header: RequestHeader, body: ByteBuffer) {
         (self.header, self.body) = (header, body)
-        if header.anyKind == .atomicBatch { (self.header.anyKind, self.isBatch) = (.querySQL, true) }
+        if header.anyKind == .atomicBatch || header.anyKind == .optimisticBatch {
+            (self.header.anyKind, self.isBatch, self.checksReads) = (.querySQL, true, header.anyKind != .atomicBatch)
+        }
         // A request that cannot be decoded stays as it is, and fails when it runs.
         guard self.header.kind == nil, header.anyKind?.message.needsDatabase == true,
             let request = try? self.decodedBody(), self.header.becomeStatement(for: request)
         else { return }
-        (self.body, self.omitsResult) = (ByteBuffer(), header.anyKind == .awaitChange)
+        self.omitsResult = header.anyKind == .awaitChange
+        self.checksReads = self.omitsResult && body.readableBytes > 0
+        // A wait can last for days, and must not keep the whole buffer in which it has arrived.
+        self.body = self.checksReads ? ByteBuffer(bytes: body.readableBytesView) : ByteBuffer()
     }
 
     init(_ envelope: ByteBuffer) throws(WireError) {
@@ -79,7 +86,7 @@ package struct RequestEnvelope: Sendable {
         if self.header.holdsSnapshot || self.header.awaitsChange,
             self.sessionID == 0 || self.header.readConsistency != .stale || self.header.exactlyOnceSession != 0
                 || self.kind != (self.header.awaitsChange ? .execSQL : .querySQL)
-                || self.header.holdsSnapshot == self.header.awaitsChange
+                || self.header.holdsSnapshot == self.header.awaitsChange || self.isBatch
         {
             return
                 "holds_snapshot is for QuerySQL, and awaits_change for ExecSQL; they and AwaitChange need a session "

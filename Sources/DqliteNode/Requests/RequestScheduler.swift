@@ -32,7 +32,7 @@ package struct RequestScheduler {
         package func context(at now: NIODeadline) -> RequestContext {
             let timeout = self.deadline.map { max(Duration($0 - now), .zero) }
             var context = RequestContext(self.envelope.header, timeout: timeout)
-            context.isBatch = self.envelope.isBatch
+            (context.isBatch, context.checksReads) = (self.envelope.isBatch, self.envelope.checksReads)
             return context
         }
 

@@ -240,7 +240,10 @@ extension Setting {
         Setting(
             "checkpoint-pages", .count.from(1, to: 1 << 30), \.node.storage.checkpointPages,
             property: "storage.checkpointPages",
-            help: "The number of committed pages that a database file may lack before a checkpoint copies them there."),
+            help: """
+                The number of committed pages that a database file may lack before a checkpoint copies them there. If \
+                it is not set, a database with scattered changes waits until they need 3/8 of the memory limit.
+                """),
         Setting(
             "checkpoint-idle-limit", .positiveDuration, \.node.storage.checkpointIdleLimit,
             property: "storage.checkpointIdleLimit",

@@ -55,6 +55,8 @@ final class NodeMetrics: Sendable {
     let accepted = Tally(Counter(label: "dqlite_node_connections_accepted"))
     /// Connections that were closed because there were too many, or because the node was shutting down.
     let rejected = Tally(Counter(label: "dqlite_node_connections_refused"))
+    /// Writes that were refused because of an overload.
+    let refusedWrites = Tally(Counter(label: "dqlite_node_writes_refused"))
     let openCount = Atomic<Int>(0)
     private let open = Meter(label: "dqlite_node_connections_open")
     let requests = Dictionary(uniqueKeysWithValues: AnyRequestKind.allCases.map { ($0, Requests($0)) })

@@ -21,6 +21,8 @@ struct PrometheusText {
             self.begin("dqlite_node_connections_" + name, type, help)
             self.add("dqlite_node_connections_" + name, [], Double(value))
         }
+        self.begin("dqlite_node_writes_refused_total", "counter", "Writes that were refused in an overload")
+        self.add("dqlite_node_writes_refused_total", [], Double(metrics.refusedWrites.value))
         self.addRequests(metrics)
     }
 

@@ -144,6 +144,13 @@ static void backfill_some(int i) {
     if (rc == SQLITE_DONE) return;
     OK(rc);
     if (reached > durable) FAIL("backfill reaches %lu, durable is %u", (unsigned long)reached, durable);
+    if (one_in(2)) {
+        rp_backfill_thin(replicas[i]);
+        if (!one_in(4)) {
+            rp_backfill_end(replicas[i], false);
+            return;
+        }
+    }
     if (one_in(4)) usleep(below(2000)); // time to make the intent record durable
     OK(rp_backfill_run(replicas[i]));
     if (one_in(4)) usleep(below(2000));

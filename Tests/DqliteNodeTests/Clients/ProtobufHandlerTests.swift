@@ -17,7 +17,8 @@ struct ProtobufHandlerTests {
         var response = DatabaseResponse()
         (response.heartbeatIntervalMilliseconds, response.sharesConnections) = (500, true)
         (response.servesLocalReads, response.features) = (
-            true, [.sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions]
+            true,
+            [.sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads]
         )
         return .database(response)
     }

@@ -78,6 +78,11 @@
                     (AtomicBatchRequest(statements: [.init(sql: select)]), .reader),
                     (AtomicBatchRequest(statements: [.init(sql: select), .init(sql: insert)]), .writer),
                 ]
+            case .optimisticBatch:
+                [
+                    (OptimisticBatchRequest(statements: [.init(sql: select)]), .reader),
+                    (OptimisticBatchRequest(statements: [.init(sql: insert)]), .writer),
+                ]
             case .add: [(AddRequest(serverID: 1, address: "127.0.0.1:1"), .administrator)]
             case .assign: [(AssignRequest(serverID: 9, role: .standby), .administrator)]
             case .remove: [(RemoveRequest(serverID: 9), .administrator)]

@@ -30,6 +30,7 @@ import Testing
             "Unread rows on the disk": Self.size(PartQueue.maximumFileSize),
             "Closures of live queries": "\(Evaluations.limit)",
             "Pages that a live query tracks": "\(ChangeWatchers.maximumPages)",
+            "Queries and parameters that a node checks for a live query": Self.size(Observer<Int>.maximumCheckSize),
             "Databases that migrate": "\(SharedMigrations.limit)",
             "Seeds and stored members": "\(LeaderSearch<Int>.maximumAddresses)",
             "Bytes in the name of a database": "\(DatabaseName.maximumLength)",

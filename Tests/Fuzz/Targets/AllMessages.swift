@@ -131,4 +131,6 @@ public let allMessages: [any WireMessage.Type] = [
     DefinitionList.self,
     StoredDefinitions.self,
     StatementEnd.self,
+    OptimisticBatchRequest.self,
+    CheckedRead.self,
 ]

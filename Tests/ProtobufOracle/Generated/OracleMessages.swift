@@ -385,4 +385,10 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("StatementEnd", Dqlite_StatementEnd.self) {
         UnsafeMutableRawPointer(dqlite__statement_end__unpack(nil, $0, $1))
     },
+    OracleMessage("OptimisticBatchRequest", Dqlite_OptimisticBatchRequest.self) {
+        UnsafeMutableRawPointer(dqlite__optimistic_batch_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("CheckedRead", Dqlite_CheckedRead.self) {
+        UnsafeMutableRawPointer(dqlite__checked_read__unpack(nil, $0, $1))
+    },
 ]

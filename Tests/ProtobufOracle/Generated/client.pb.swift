@@ -114,6 +114,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
   case awaitChange // = 4
   case atomicBatch // = 5
   case namedSessions // = 6
+  case checkedReads // = 7
   case UNRECOGNIZED(Int)
 
   public init() {
@@ -129,6 +130,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 4: self = .awaitChange
     case 5: self = .atomicBatch
     case 6: self = .namedSessions
+    case 7: self = .checkedReads
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -142,6 +144,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .awaitChange: return 4
     case .atomicBatch: return 5
     case .namedSessions: return 6
+    case .checkedReads: return 7
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -155,6 +158,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     .awaitChange,
     .atomicBatch,
     .namedSessions,
+    .checkedReads,
   ]
 
 }
@@ -322,6 +326,36 @@ public nonisolated struct Dqlite_BatchStatement: Sendable {
   public init() {}
 
   fileprivate var _requiredChanges: UInt64? = nil
+}
+
+public nonisolated struct Dqlite_OptimisticBatchRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var statements: [Dqlite_BatchStatement] = []
+
+  public var reads: [Dqlite_CheckedRead] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_CheckedRead: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var sql: String = String()
+
+  public var parameters: [Dqlite_Value] = []
+
+  public var digest: Data = Data()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 public nonisolated struct Dqlite_QuerySQLRequest: Sendable {
@@ -596,6 +630,8 @@ public nonisolated struct Dqlite_AwaitChangeRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
+  public var reads: [Dqlite_CheckedRead] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -692,6 +728,8 @@ public nonisolated struct Dqlite_FailureResponse: Sendable {
   public mutating func clearEnd() {self._end = nil}
 
   public var awaitsDefinition: Bool = false
+
+  public var isOverload: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1279,6 +1317,8 @@ public nonisolated struct Dqlite_RowsResponse: Sendable {
   /// Clears the value of `end`. Subsequent reads from it will return its default value.
   public mutating func clearEnd() {self._end = nil}
 
+  public var digest: Data = Data()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1351,7 +1391,7 @@ nonisolated extension Dqlite_WriteOutcome: SwiftProtobuf._ProtoNameProviding {
 }
 
 nonisolated extension Dqlite_Feature: SwiftProtobuf._ProtoNameProviding {
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0")
 }
 
 nonisolated extension Dqlite_LeaderRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -1743,6 +1783,81 @@ nonisolated extension Dqlite_BatchStatement: SwiftProtobuf.Message, SwiftProtobu
     if lhs.sql != rhs.sql {return false}
     if lhs.parameters != rhs.parameters {return false}
     if lhs._requiredChanges != rhs._requiredChanges {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_OptimisticBatchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".OptimisticBatchRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}statements\0\u{1}reads\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.statements) }()
+      case 2: try { try decoder.decodeRepeatedMessageField(value: &self.reads) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.statements.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.statements, fieldNumber: 1)
+    }
+    if !self.reads.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.reads, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_OptimisticBatchRequest, rhs: Dqlite_OptimisticBatchRequest) -> Bool {
+    if lhs.statements != rhs.statements {return false}
+    if lhs.reads != rhs.reads {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_CheckedRead: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".CheckedRead"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\u{2}sql\0\u{1}parameters\0\u{2}\u{2}digest\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 2: try { try decoder.decodeSingularStringField(value: &self.sql) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.parameters) }()
+      case 5: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.sql.isEmpty {
+      try visitor.visitSingularStringField(value: self.sql, fieldNumber: 2)
+    }
+    if !self.parameters.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.parameters, fieldNumber: 3)
+    }
+    if !self.digest.isEmpty {
+      try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_CheckedRead, rhs: Dqlite_CheckedRead) -> Bool {
+    if lhs.sql != rhs.sql {return false}
+    if lhs.parameters != rhs.parameters {return false}
+    if lhs.digest != rhs.digest {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2339,18 +2454,29 @@ nonisolated extension Dqlite_ResolveRowsRequest: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension Dqlite_AwaitChangeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".AwaitChangeRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\u{2}reads\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    // Load everything into unknown fields
-    while try decoder.nextFieldNumber() != nil {}
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 2: try { try decoder.decodeRepeatedMessageField(value: &self.reads) }()
+      default: break
+      }
+    }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.reads.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.reads, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_AwaitChangeRequest, rhs: Dqlite_AwaitChangeRequest) -> Bool {
+    if lhs.reads != rhs.reads {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2508,7 +2634,7 @@ nonisolated extension Dqlite_WeightRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FailureResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0\u{1}end\0\u{3}awaits_definition\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0\u{1}end\0\u{3}awaits_definition\0\u{3}is_overload\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2526,6 +2652,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
       case 8: try { try decoder.decodeSingularBoolField(value: &self.isSafeToLog) }()
       case 9: try { try decoder.decodeSingularMessageField(value: &self._end) }()
       case 10: try { try decoder.decodeSingularBoolField(value: &self.awaitsDefinition) }()
+      case 11: try { try decoder.decodeSingularBoolField(value: &self.isOverload) }()
       default: break
       }
     }
@@ -2566,6 +2693,9 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if self.awaitsDefinition != false {
       try visitor.visitSingularBoolField(value: self.awaitsDefinition, fieldNumber: 10)
     }
+    if self.isOverload != false {
+      try visitor.visitSingularBoolField(value: self.isOverload, fieldNumber: 11)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2580,6 +2710,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     if lhs.isSafeToLog != rhs.isSafeToLog {return false}
     if lhs._end != rhs._end {return false}
     if lhs.awaitsDefinition != rhs.awaitsDefinition {return false}
+    if lhs.isOverload != rhs.isOverload {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3784,7 +3915,7 @@ nonisolated extension Dqlite_ResultResponse: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RowsResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}columns\0\u{1}values\0\u{1}more\0\u{3}declared_types\0\u{1}end\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}columns\0\u{1}values\0\u{1}more\0\u{3}declared_types\0\u{1}end\0\u{1}digest\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3797,6 +3928,7 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
       case 3: try { try decoder.decodeSingularBoolField(value: &self.more) }()
       case 4: try { try decoder.decodeRepeatedBytesField(value: &self.declaredTypes) }()
       case 5: try { try decoder.decodeSingularMessageField(value: &self._end) }()
+      case 6: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
       default: break
       }
     }
@@ -3822,6 +3954,9 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
     try { if let v = self._end {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
     } }()
+    if !self.digest.isEmpty {
+      try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3831,6 +3966,7 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.more != rhs.more {return false}
     if lhs.declaredTypes != rhs.declaredTypes {return false}
     if lhs._end != rhs._end {return false}
+    if lhs.digest != rhs.digest {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -169,6 +169,11 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._wantsEnd = newValue}
   }
 
+  public var wantsDigest: Bool {
+    get {_storage._wantsDigest}
+    set {_uniqueStorage()._wantsDigest = newValue}
+  }
+
   public var body: OneOf_Body? {
     get {return _storage._body}
     set {_uniqueStorage()._body = newValue}
@@ -462,6 +467,14 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._body = .endSession(newValue)}
   }
 
+  public var optimisticBatch: Dqlite_OptimisticBatchRequest {
+    get {
+      if case .optimisticBatch(let v)? = _storage._body {return v}
+      return Dqlite_OptimisticBatchRequest()
+    }
+    set {_uniqueStorage()._body = .optimisticBatch(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -501,6 +514,7 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     case atomicBatch(Dqlite_AtomicBatchRequest)
     case listSessions(Dqlite_ListSessionsRequest)
     case endSession(Dqlite_EndSessionRequest)
+    case optimisticBatch(Dqlite_OptimisticBatchRequest)
 
   }
 
@@ -839,7 +853,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{4}q\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{3}wants_end\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{4}p\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{c}U\u{4}\u{17}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -862,6 +876,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _awaitsChange: Bool = false
     var _acceptsEarlyResponse: Bool = false
     var _wantsEnd: Bool = false
+    var _wantsDigest: Bool = false
     var _body: Dqlite_Request.OneOf_Body?
 
       // This property is used as the initial default value for new instances of the type.
@@ -893,6 +908,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _awaitsChange = source._awaitsChange
       _acceptsEarlyResponse = source._acceptsEarlyResponse
       _wantsEnd = source._wantsEnd
+      _wantsDigest = source._wantsDigest
       _body = source._body
     }
   }
@@ -1393,6 +1409,19 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._body = .endSession(v)
           }
         }()
+        case 312: try {
+          var v: Dqlite_OptimisticBatchRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .optimisticBatch(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .optimisticBatch(v)
+          }
+        }()
         case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
         case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
         case 1002: try { try decoder.decodeSingularBoolField(value: &_storage._wantsCommitIndex) }()
@@ -1400,6 +1429,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 1004: try { try decoder.decodeSingularBoolField(value: &_storage._awaitsChange) }()
         case 1005: try { try decoder.decodeSingularBoolField(value: &_storage._acceptsEarlyResponse) }()
         case 1006: try { try decoder.decodeSingularBoolField(value: &_storage._wantsEnd) }()
+        case 1007: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDigest) }()
         default: break
         }
       }
@@ -1602,6 +1632,10 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         guard case .endSession(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 311)
       }()
+      case .optimisticBatch?: try {
+        guard case .optimisticBatch(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 312)
+      }()
       default: break
       }
       if _storage._sendsHeartbeats != false {
@@ -1624,6 +1658,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       }
       if _storage._wantsEnd != false {
         try visitor.visitSingularBoolField(value: _storage._wantsEnd, fieldNumber: 1006)
+      }
+      if _storage._wantsDigest != false {
+        try visitor.visitSingularBoolField(value: _storage._wantsDigest, fieldNumber: 1007)
       }
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -1654,6 +1691,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._awaitsChange != rhs_storage._awaitsChange {return false}
         if _storage._acceptsEarlyResponse != rhs_storage._acceptsEarlyResponse {return false}
         if _storage._wantsEnd != rhs_storage._wantsEnd {return false}
+        if _storage._wantsDigest != rhs_storage._wantsDigest {return false}
         if _storage._body != rhs_storage._body {return false}
         return true
       }

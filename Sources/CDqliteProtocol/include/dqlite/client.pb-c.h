@@ -27,6 +27,8 @@ typedef struct Dqlite__FinalizeRequest Dqlite__FinalizeRequest;
 typedef struct Dqlite__ExecSQLRequest Dqlite__ExecSQLRequest;
 typedef struct Dqlite__AtomicBatchRequest Dqlite__AtomicBatchRequest;
 typedef struct Dqlite__BatchStatement Dqlite__BatchStatement;
+typedef struct Dqlite__OptimisticBatchRequest Dqlite__OptimisticBatchRequest;
+typedef struct Dqlite__CheckedRead Dqlite__CheckedRead;
 typedef struct Dqlite__QuerySQLRequest Dqlite__QuerySQLRequest;
 typedef struct Dqlite__InterruptRequest Dqlite__InterruptRequest;
 typedef struct Dqlite__ConnectRequest Dqlite__ConnectRequest;
@@ -154,7 +156,11 @@ typedef enum _Dqlite__Feature {
   /*
    * The node accepts the field `database` of Request in every session.
    */
-  DQLITE__FEATURE__FEATURE_NAMED_SESSIONS = 6
+  DQLITE__FEATURE__FEATURE_NAMED_SESSIONS = 6,
+  /*
+   * The node knows OptimisticBatchRequest, `wants_digest` of Request, and `reads` of AwaitChangeRequest.
+   */
+  DQLITE__FEATURE__FEATURE_CHECKED_READS = 7
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FEATURE)
 } Dqlite__Feature;
 
@@ -401,6 +407,55 @@ struct  Dqlite__BatchStatement
 #define DQLITE__BATCH_STATEMENT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__batch_statement__descriptor) \
     , (char *)protobuf_c_empty_string, 0,NULL, DQLITE__BATCH_STATEMENT__OPTIONAL_REQUIRED_CHANGES__NOT_SET, {0} }
+
+
+/*
+ * Runs like an AtomicBatchRequest, but first runs queries again in the same transaction. If one of them fails or has
+ * another digest, the request fails with Failure 1300, and no statement runs. The queries count for the limit of
+ * statements, but not in the result or in `failed_statement`. Without statements, the request takes no write lock.
+ */
+struct  Dqlite__OptimisticBatchRequest
+{
+  ProtobufCMessage base;
+  /*
+   * The statements, which run in order.
+   */
+  size_t n_statements;
+  Dqlite__BatchStatement **statements;
+  /*
+   * The queries on which the statements depend.
+   */
+  size_t n_reads;
+  Dqlite__CheckedRead **reads;
+};
+#define DQLITE__OPTIMISTIC_BATCH_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__optimistic_batch_request__descriptor) \
+    , 0,NULL, 0,NULL }
+
+
+/*
+ * A query that has run before. `sql` and `parameters` have the same numbers as in QuerySQLRequest.
+ */
+struct  Dqlite__CheckedRead
+{
+  ProtobufCMessage base;
+  /*
+   * One statement that only reads.
+   */
+  char *sql;
+  /*
+   * Parameter values, in order.
+   */
+  size_t n_parameters;
+  Dqlite__Value **parameters;
+  /*
+   * The `digest` of its RowsResponse, from any node of the cluster.
+   */
+  ProtobufCBinaryData digest;
+};
+#define DQLITE__CHECKED_READ__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__checked_read__descriptor) \
+    , (char *)protobuf_c_empty_string, 0,NULL, {0,NULL} }
 
 
 /*
@@ -760,10 +815,16 @@ struct  Dqlite__ResolveRowsRequest
 struct  Dqlite__AwaitChangeRequest
 {
   ProtobufCMessage base;
+  /*
+   * All queries of the snapshot, or none. With them, the node runs them again after such a commit, and continues to
+   * wait if their digests are the same. Older nodes ignore this field.
+   */
+  size_t n_reads;
+  Dqlite__CheckedRead **reads;
 };
 #define DQLITE__AWAIT_CHANGE_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__await_change_request__descriptor) \
-     }
+    , 0,NULL }
 
 
 /*
@@ -907,6 +968,10 @@ struct  Dqlite__FailureResponse
    * succeed under another leader, or after a REINDEX. Older nodes never set this field.
    */
   protobuf_c_boolean awaits_definition;
+  /*
+   * Whether the node has refused a write because more arrive than it can run. Repeating it soon adds to the overload.
+   */
+  protobuf_c_boolean is_overload;
   Dqlite__FailureResponse__OptionalEndCase optional_end_case;
   union {
     Dqlite__StatementEnd *end;
@@ -914,7 +979,7 @@ struct  Dqlite__FailureResponse
 };
 #define DQLITE__FAILURE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__failure_response__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, DQLITE__FAILURE_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, DQLITE__FAILURE_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
 
 
 /*
@@ -1684,6 +1749,10 @@ struct  Dqlite__RowsResponse
    */
   size_t n_declared_types;
   ProtobufCBinaryData *declared_types;
+  /*
+   * In the last part, if the request has set `wants_digest`: 32 bytes that identify the columns and all rows in order.
+   */
+  ProtobufCBinaryData digest;
   Dqlite__RowsResponse__OptionalEndCase optional_end_case;
   union {
     Dqlite__StatementEnd *end;
@@ -1691,7 +1760,7 @@ struct  Dqlite__RowsResponse
 };
 #define DQLITE__ROWS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__rows_response__descriptor) \
-    , 0,NULL, 0,NULL, 0, 0,NULL, DQLITE__ROWS_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
+    , 0,NULL, 0,NULL, 0, 0,NULL, {0,NULL}, DQLITE__ROWS_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
 
 
 /*
@@ -1978,6 +2047,44 @@ Dqlite__BatchStatement *
                       const uint8_t       *data);
 void   dqlite__batch_statement__free_unpacked
                      (Dqlite__BatchStatement *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__OptimisticBatchRequest methods */
+void   dqlite__optimistic_batch_request__init
+                     (Dqlite__OptimisticBatchRequest         *message);
+size_t dqlite__optimistic_batch_request__get_packed_size
+                     (const Dqlite__OptimisticBatchRequest   *message);
+size_t dqlite__optimistic_batch_request__pack
+                     (const Dqlite__OptimisticBatchRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__optimistic_batch_request__pack_to_buffer
+                     (const Dqlite__OptimisticBatchRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__OptimisticBatchRequest *
+       dqlite__optimistic_batch_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__optimistic_batch_request__free_unpacked
+                     (Dqlite__OptimisticBatchRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__CheckedRead methods */
+void   dqlite__checked_read__init
+                     (Dqlite__CheckedRead         *message);
+size_t dqlite__checked_read__get_packed_size
+                     (const Dqlite__CheckedRead   *message);
+size_t dqlite__checked_read__pack
+                     (const Dqlite__CheckedRead   *message,
+                      uint8_t             *out);
+size_t dqlite__checked_read__pack_to_buffer
+                     (const Dqlite__CheckedRead   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__CheckedRead *
+       dqlite__checked_read__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__checked_read__free_unpacked
+                     (Dqlite__CheckedRead *message,
                       ProtobufCAllocator *allocator);
 /* Dqlite__QuerySQLRequest methods */
 void   dqlite__query_sqlrequest__init
@@ -2983,6 +3090,12 @@ typedef void (*Dqlite__AtomicBatchRequest_Closure)
 typedef void (*Dqlite__BatchStatement_Closure)
                  (const Dqlite__BatchStatement *message,
                   void *closure_data);
+typedef void (*Dqlite__OptimisticBatchRequest_Closure)
+                 (const Dqlite__OptimisticBatchRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__CheckedRead_Closure)
+                 (const Dqlite__CheckedRead *message,
+                  void *closure_data);
 typedef void (*Dqlite__QuerySQLRequest_Closure)
                  (const Dqlite__QuerySQLRequest *message,
                   void *closure_data);
@@ -3156,6 +3269,8 @@ extern const ProtobufCMessageDescriptor dqlite__finalize_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__exec_sqlrequest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__atomic_batch_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__batch_statement__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__optimistic_batch_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__checked_read__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__query_sqlrequest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__interrupt_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__connect_request__descriptor;

@@ -93,7 +93,8 @@ typedef enum {
   DQLITE__REQUEST__BODY_AWAIT_CHANGE = 308,
   DQLITE__REQUEST__BODY_ATOMIC_BATCH = 309,
   DQLITE__REQUEST__BODY_LIST_SESSIONS = 310,
-  DQLITE__REQUEST__BODY_END_SESSION = 311
+  DQLITE__REQUEST__BODY_END_SESSION = 311,
+  DQLITE__REQUEST__BODY_OPTIMISTIC_BATCH = 312
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__REQUEST__BODY__CASE)
 } Dqlite__Request__BodyCase;
 
@@ -198,6 +199,10 @@ struct  Dqlite__Request
    * Asks for the field `end` in the last response to a statement. Older nodes ignore this.
    */
   protobuf_c_boolean wants_end;
+  /*
+   * Asks for `digest` in the result of a query with `holds_snapshot`. Older nodes ignore this.
+   */
+  protobuf_c_boolean wants_digest;
   Dqlite__Request__BodyCase body_case;
   union {
     /*
@@ -248,11 +253,12 @@ struct  Dqlite__Request
     Dqlite__AtomicBatchRequest *atomic_batch;
     Dqlite__ListSessionsRequest *list_sessions;
     Dqlite__EndSessionRequest *end_session;
+    Dqlite__OptimisticBatchRequest *optimistic_batch;
   };
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*

@@ -5,6 +5,10 @@ public import DqliteWire
 /// Closes the session's snapshot, and responds when a commit may have changed what the queries have read from it. The
 /// request needs a session and READ_CONSISTENCY_STALE.
 public struct AwaitChangeRequest: Hashable, Sendable {
+    /// All queries of the snapshot, or none. With them, the node runs them again after such a commit, and continues to
+    /// wait if their digests are the same. Older nodes ignore this field.
+    public var reads: [CheckedRead] = []
+
     @inlinable
     public init() {}
 }
@@ -27,14 +31,34 @@ extension AwaitChangeRequest: ProtobufOnlyMessage {}
 
 extension AwaitChangeRequest: ProtobufMessage {
     @inlinable
-    public var protobufEncodedSize: Int { 0 }
+    public var protobufEncodedSize: Int {
+        var size = 0
+        for element in self.reads { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
+        return size
+    }
 
     @inlinable
-    public func encodeProtobuf(into writer: inout ProtobufWriter) {}
+    public func encodeProtobuf(into writer: inout ProtobufWriter) {
+        for element in self.reads { writer.message(element, key: ProtobufKey.reads) }
+    }
 
     @inlinable
     public init(protobuf reader: inout ProtobufReader) throws(WireError) {
         self.init()
-        while let key = try reader.nextKey() { try reader.skip(key) }
+        while let key = try reader.nextKey() {
+            switch key {
+            case ProtobufKey.reads:
+                reader.reserveCapacity(of: &self.reads, key: key)
+                self.reads.append(try reader.nestedMessage())
+            default: try reader.skip(key)
+            }
+        }
+    }
+}
+
+extension AwaitChangeRequest {
+    /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
+    public enum ProtobufKey {
+        @inlinable public static var reads: UInt32 { 18 }
     }
 }

@@ -29,6 +29,9 @@ public struct FailureResponse: Hashable, Sendable {
     /// Whether the database needs a function, a collation, or a module that this node cannot use yet. The statement can
     /// succeed under another leader, or after a REINDEX. Older nodes never set this field.
     public var awaitsDefinition: Bool = false
+    /// Whether the node has refused a write because more arrive than it can run. Repeating it soon adds to the
+    /// overload.
+    public var isOverload: Bool = false
 
     @inlinable
     public init(
@@ -83,6 +86,9 @@ extension FailureResponse: DqliteMessage {
         if self.awaitsDefinition {
             throw WireEncodingError(.protobufOnly, field: "FailureResponse.awaitsDefinition")
         }
+        if self.isOverload {
+            throw WireEncodingError(.protobufOnly, field: "FailureResponse.isOverload")
+        }
         size &+= try dqliteTextSize(self.message, field: "FailureResponse.message")
         return size
     }
@@ -105,6 +111,7 @@ extension FailureResponse: DqliteMessage {
         self.isSafeToLog = false
         self.end = nil
         self.awaitsDefinition = false
+        self.isOverload = false
     }
 
     @inlinable
@@ -118,6 +125,7 @@ extension FailureResponse: DqliteMessage {
         message.isSafeToLog = false
         message.end = nil
         message.awaitsDefinition = false
+        message.isOverload = false
         return message
     }
 }
@@ -138,6 +146,7 @@ extension FailureResponse: ProtobufMessage {
         if self.isSafeToLog { size &+= 2 }
         if let value = self.end { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         if self.awaitsDefinition { size &+= 2 }
+        if self.isOverload { size &+= 2 }
         return size
     }
 
@@ -153,6 +162,7 @@ extension FailureResponse: ProtobufMessage {
         if self.isSafeToLog { writer.varint(1, key: ProtobufKey.isSafeToLog) }
         if let value = self.end { writer.message(value, key: ProtobufKey.end) }
         if self.awaitsDefinition { writer.varint(1, key: ProtobufKey.awaitsDefinition) }
+        if self.isOverload { writer.varint(1, key: ProtobufKey.isOverload) }
     }
 
     @inlinable
@@ -171,6 +181,7 @@ extension FailureResponse: ProtobufMessage {
             case ProtobufKey.isSafeToLog: self.isSafeToLog = try reader.varint() != 0
             case ProtobufKey.end: self.end = try reader.nestedMessage(after: self.end) as StatementEnd
             case ProtobufKey.awaitsDefinition: self.awaitsDefinition = try reader.varint() != 0
+            case ProtobufKey.isOverload: self.isOverload = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -190,5 +201,6 @@ extension FailureResponse {
         @inlinable public static var isSafeToLog: UInt32 { 64 }
         @inlinable public static var end: UInt32 { 74 }
         @inlinable public static var awaitsDefinition: UInt32 { 80 }
+        @inlinable public static var isOverload: UInt32 { 88 }
     }
 }

@@ -29,6 +29,9 @@ public struct Feature: RawRepresentable, Hashable, Sendable {
 
     /// The node accepts the field `database` of Request in every session.
     @inlinable public static var namedSessions: Self { Self(rawValue: 6) }
+
+    /// The node knows OptimisticBatchRequest, `wants_digest` of Request, and `reads` of AwaitChangeRequest.
+    @inlinable public static var checkedReads: Self { Self(rawValue: 7) }
 }
 
 extension Feature: CustomStringConvertible {
@@ -41,6 +44,7 @@ extension Feature: CustomStringConvertible {
         case 4: "awaitChange"
         case 5: "atomicBatch"
         case 6: "namedSessions"
+        case 7: "checkedReads"
         default: "Feature(\(self.rawValue))"
         }
     }

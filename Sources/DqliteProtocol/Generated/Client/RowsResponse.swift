@@ -21,6 +21,9 @@ public struct RowsResponse: Hashable, Sendable {
     /// In the last part, if the request has set `wants_end`. A batch has none, and nor has a read outside of
     /// transactions.
     public var end: StatementEnd? = nil
+    /// In the last part, if the request has set `wants_digest`: 32 bytes that identify the columns and all rows in
+    /// order.
+    public var digest: [UInt8] = []
 
     @inlinable
     public init(columns: [String] = [], values: [Value] = [], more: Bool = false) {
@@ -51,6 +54,9 @@ extension RowsResponse: DqliteMessage {
         if self.end != nil {
             throw WireEncodingError(.protobufOnly, field: "RowsResponse.end")
         }
+        if !self.digest.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "RowsResponse.digest")
+        }
         for element in self.columns { size &+= try dqliteTextSize(element, field: "RowsResponse.columns") }
         size &+= try dqliteRowsSize(
             self.values, columnCount: self.columns.count, field: "RowsResponse.values")
@@ -77,6 +83,7 @@ extension RowsResponse: DqliteMessage {
         self.more = end == dqliteRowsPart
         self.declaredTypes = []
         self.end = nil
+        self.digest = []
     }
 
     @inlinable
@@ -84,6 +91,7 @@ extension RowsResponse: DqliteMessage {
         var message = self
         message.declaredTypes = []
         message.end = nil
+        message.digest = []
         return message
     }
 }
@@ -99,6 +107,7 @@ extension RowsResponse: ProtobufMessage {
         if self.more { size &+= 2 }
         for element in self.declaredTypes { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
         if let value = self.end { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
+        if !self.digest.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.digest.count) }
         return size
     }
 
@@ -112,6 +121,7 @@ extension RowsResponse: ProtobufMessage {
         if self.more { writer.varint(1, key: ProtobufKey.more) }
         for element in self.declaredTypes { writer.string(element, key: ProtobufKey.declaredTypes) }
         if let value = self.end { writer.message(value, key: ProtobufKey.end) }
+        if !self.digest.isEmpty { writer.bytes(self.digest, key: ProtobufKey.digest) }
     }
 
     @inlinable
@@ -130,6 +140,7 @@ extension RowsResponse: ProtobufMessage {
                 reader.reserveCapacity(of: &self.declaredTypes, key: key)
                 self.declaredTypes.append(try reader.string())
             case ProtobufKey.end: self.end = try reader.nestedMessage(after: self.end) as StatementEnd
+            case ProtobufKey.digest: self.digest = [UInt8](try reader.bytes())
             default: try reader.skip(key)
             }
         }
@@ -144,5 +155,6 @@ extension RowsResponse {
         @inlinable public static var more: UInt32 { 24 }
         @inlinable public static var declaredTypes: UInt32 { 34 }
         @inlinable public static var end: UInt32 { 42 }
+        @inlinable public static var digest: UInt32 { 50 }
     }
 }

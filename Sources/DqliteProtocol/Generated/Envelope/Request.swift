@@ -154,7 +154,7 @@ public struct Request: Hashable, Sendable {
         indirect case resolveRows(ResolveRowsRequest)
         /// Closes the session's snapshot, and responds when a commit may have changed what the queries have read from
         /// it. The request needs a session and READ_CONSISTENCY_STALE.
-        case awaitChange(AwaitChangeRequest)
+        indirect case awaitChange(AwaitChangeRequest)
         /// Runs up to 10,000 statements in one transaction, which holds the write lock unless the client may only read.
         /// In an open transaction, they run in a savepoint. After an error, none of them has an effect.
         ///
@@ -167,6 +167,11 @@ public struct Request: Hashable, Sendable {
         case listSessions(ListSessionsRequest)
         /// Ends a session of any client of this node. Its statement is interrupted, and its transaction is rolled back.
         indirect case endSession(EndSessionRequest)
+        /// Runs like an AtomicBatchRequest, but first runs queries again in the same transaction. If one of them fails
+        /// or has another digest, the request fails with Failure 1300, and no statement runs. The queries count for the
+        /// limit of statements, but not in the result or in `failed_statement`. Without statements, the request takes
+        /// no write lock.
+        indirect case optimisticBatch(OptimisticBatchRequest)
     }
 
     /// ID of the request, chosen by the client. It must not be zero, and no other unfinished request on the connection
@@ -222,6 +227,8 @@ public struct Request: Hashable, Sendable {
     public var acceptsEarlyResponse: Bool = false
     /// Asks for the field `end` in the last response to a statement. Older nodes ignore this.
     public var wantsEnd: Bool = false
+    /// Asks for `digest` in the result of a query with `holds_snapshot`. Older nodes ignore this.
+    public var wantsDigest: Bool = false
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
     @usableFromInline package var anyBody: AnyBody?
@@ -286,6 +293,7 @@ extension Request: ProtobufMessage {
         if self.awaitsChange { size &+= 3 }
         if self.acceptsEarlyResponse { size &+= 3 }
         if self.wantsEnd { size &+= 3 }
+        if self.wantsDigest { size &+= 3 }
         size &+= self.anyBody?.protobufFieldSize ?? 0
         return size
     }
@@ -322,6 +330,7 @@ extension Request: ProtobufMessage {
         if self.awaitsChange { writer.varint(1, key: ProtobufKey.awaitsChange) }
         if self.acceptsEarlyResponse { writer.varint(1, key: ProtobufKey.acceptsEarlyResponse) }
         if self.wantsEnd { writer.varint(1, key: ProtobufKey.wantsEnd) }
+        if self.wantsDigest { writer.varint(1, key: ProtobufKey.wantsDigest) }
         self.anyBody?.encodeProtobufField(into: &writer)
     }
 
@@ -351,6 +360,7 @@ extension Request: ProtobufMessage {
             case ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             case ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
             case ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
+            case ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
             default:
                 if let member = try AnyBody(protobuf: &reader, key: key, after: self.anyBody) {
                     self.anyBody = member
@@ -385,6 +395,7 @@ extension Request {
         @inlinable public static var awaitsChange: UInt32 { 8032 }
         @inlinable public static var acceptsEarlyResponse: UInt32 { 8040 }
         @inlinable public static var wantsEnd: UInt32 { 8048 }
+        @inlinable public static var wantsDigest: UInt32 { 8056 }
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }
@@ -421,6 +432,7 @@ extension Request {
         @inlinable public static var atomicBatch: UInt32 { 2474 }
         @inlinable public static var listSessions: UInt32 { 2482 }
         @inlinable public static var endSession: UInt32 { 2490 }
+        @inlinable public static var optimisticBatch: UInt32 { 2498 }
     }
 }
 
@@ -666,6 +678,24 @@ extension Request {
             }
         }
     }
+
+    /// Runs like an AtomicBatchRequest, but first runs queries again in the same transaction. If one of them fails or
+    /// has another digest, the request fails with Failure 1300, and no statement runs. The queries count for the limit
+    /// of statements, but not in the result or in `failed_statement`. Without statements, the request takes no write
+    /// lock.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var optimisticBatch: OptimisticBatchRequest? {
+        get { if case .optimisticBatch(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.optimisticBatch(newValue)
+            } else if case .optimisticBatch? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
 }
 
 extension Request.Body {
@@ -741,6 +771,7 @@ extension Request.AnyBody {
         case .atomicBatch(let value): value
         case .listSessions(let value): value
         case .endSession(let value): value
+        case .optimisticBatch(let value): value
         }
     }
 
@@ -783,6 +814,7 @@ extension Request.AnyBody {
         case .atomicBatch: (.read, nil)
         case .listSessions: (.administer, nil)
         case .endSession: (.administer, nil)
+        case .optimisticBatch: (.read, nil)
         }
     }
 
@@ -826,6 +858,7 @@ extension Request.AnyBody {
         case .atomicBatch(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .listSessions(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .endSession(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .optimisticBatch(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -869,6 +902,7 @@ extension Request.AnyBody {
         case .atomicBatch(let value): writer.message(value, key: Request.ProtobufKey.atomicBatch)
         case .listSessions(let value): writer.message(value, key: Request.ProtobufKey.listSessions)
         case .endSession(let value): writer.message(value, key: Request.ProtobufKey.endSession)
+        case .optimisticBatch(let value): writer.message(value, key: Request.ProtobufKey.optimisticBatch)
         }
     }
 
@@ -985,6 +1019,9 @@ extension Request.AnyBody {
         case Request.ProtobufKey.endSession:
             let part: EndSessionRequest? = if case .endSession(let value)? = earlier { value } else { nil }
             self = .endSession(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.optimisticBatch:
+            let part: OptimisticBatchRequest? = if case .optimisticBatch(let value)? = earlier { value } else { nil }
+            self = .optimisticBatch(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

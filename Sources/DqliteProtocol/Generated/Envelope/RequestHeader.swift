@@ -57,6 +57,8 @@ public struct RequestHeader: Hashable, Sendable {
     public var acceptsEarlyResponse: Bool = false
     /// Asks for the field `end` in the last response to a statement. Older nodes ignore this.
     public var wantsEnd: Bool = false
+    /// Asks for `digest` in the result of a query with `holds_snapshot`. Older nodes ignore this.
+    public var wantsDigest: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     @usableFromInline package var anyKind: AnyRequestKind?
     /// The kind of the body, or `nil` if it is none of these kinds.
@@ -100,6 +102,7 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             case Request.ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
             case Request.ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
+            case Request.ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
             default:
                 if let kind = AnyRequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
@@ -143,6 +146,7 @@ public struct RequestHeader: Hashable, Sendable {
         self.awaitsChange = envelope.awaitsChange
         self.acceptsEarlyResponse = envelope.acceptsEarlyResponse
         self.wantsEnd = envelope.wantsEnd
+        self.wantsDigest = envelope.wantsDigest
         self.anyKind = anyKind
     }
 }

@@ -161,6 +161,8 @@ extension RequestKind {
     case listSessions = 310
     /// ``EndSessionRequest``.
     case endSession = 311
+    /// ``OptimisticBatchRequest``.
+    case optimisticBatch = 312
 }
 
 extension AnyRequestKind {
@@ -203,6 +205,7 @@ extension AnyRequestKind {
         case .atomicBatch: AtomicBatchRequest.self
         case .listSessions: ListSessionsRequest.self
         case .endSession: EndSessionRequest.self
+        case .optimisticBatch: OptimisticBatchRequest.self
         }
     }
 }

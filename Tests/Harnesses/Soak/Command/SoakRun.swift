@@ -1,3 +1,4 @@
+import Crowd
 import DqliteClient
 import Foundation
 import Logging
@@ -89,10 +90,31 @@ struct SoakRun: Sendable {
                 }
             }
             group.addTask { try await Tenants(client: clients[1], run: self).turnOver(until: end) }
+            group.addTask {
+                try await self.overload(clients, until: end)
+                return []
+            }
             defer { group.cancelAll() }
             var tenants: [Tenants.Tenant] = []
-            for _ in 0..<Model.writers + 1 { tenants += try await group.next() ?? [] }
+            for _ in 0..<Model.writers + 2 { tenants += try await group.next() ?? [] }
             return tenants
+        }
+    }
+
+    /// Overloads a database for ten seconds of each half minute. The other workloads must continue meanwhile.
+    private func overload(_ clients: [DqliteClient], until end: ContinuousClock.Instant) async throws {
+        while case let start = ContinuousClock.now, start < end {
+            var databases: [DqliteClient] = []
+            for client in clients { databases.append(try await client.database(named: "crowd")) }
+            _ = try await self.tally.retrying { try await databases[0].execute(Crowd.schema) }
+            let crowd = Crowd(databases)
+            let calls = try await crowd.run(0..<1500, interval: .seconds(10) / 1500)
+            if let text = try await self.tally.retrying({ try await crowd.contradiction(of: calls) }) {
+                throw HarnessFailure(text)
+            }
+            if calls.contains(where: { $0.error?.isOverload == true }) { self.tally.record(.overload) }
+            try await self.tally.retrying { try await clients[0].deleteDatabase(named: "crowd") }
+            try await Task.sleep(until: min(end, start + .seconds(30)))
         }
     }
 

@@ -17,6 +17,7 @@ final class Tally: Sendable {
         case tenant = "tenants"
         case imported = "imports"
         case backup = "checked backups"
+        case overload = "phases of overload"
         case sessionList = "lists of sessions"
     }
 

@@ -8,7 +8,8 @@ struct Writer {
     let client: DqliteClient
     let run: SoakRun
 
-    /// Writes until `end`. Every tenth step is a transaction, which also reads its own changes.
+    /// Writes until `end`. Every tenth step is a transaction, which also reads its own changes, and as
+    /// many are optimistic.
     func write(until end: ContinuousClock.Instant) async throws {
         var random = self.run.random(for: "writer \(self.number)")
         let interval =
@@ -30,12 +31,23 @@ struct Writer {
         }
     }
 
+    private func commitOptimistically(_ change: DqliteQuery, as step: Int) async throws {
+        var random = self.run.random(for: "writer \(self.number), step \(step)")
+        let probe = self.run.model.probe(writer: self.number, near: step, using: &random)
+        let rows = try await self.client.withOptimisticTransaction { snapshot, writes in
+            defer { writes.add(change) }
+            return try await snapshot.rows(of: probe)
+        }.value
+        try self.run.model.check(rows, of: probe, steps: step - 1...step - 1)
+    }
+
     private func commit(_ step: Int, reading probe: Model.Probe?) async throws {
         let (payload, items, keys) = self.run.model.change(writer: self.number, step: step)
         let change: DqliteQuery = "INSERT INTO change VALUES (\(self.number), \(step), \(payload), \(items), \(keys))"
         var mayBeCommitted = false
         try await self.run.tally.retrying {
             do {
+                if step % 10 == 5 { return try await self.commitOptimistically(change, as: step) }
                 guard let probe else {
                     try await self.client.execute(change)
                     return

@@ -8,6 +8,8 @@ package struct SQLPlan: Hashable, Sendable {
         case manual
         /// The requests run in the closure of a transaction, which continues after errors.
         case closure(isDeferred: Bool, commits: Bool)
+        /// Queries, and a batch that the closure of an optimistic transaction collects before it returns or throws.
+        case optimistic(commits: Bool)
     }
 
     package var form: Form
@@ -44,6 +46,8 @@ package struct SQLGenerator: Sendable {
     package static let journal = "SELECT unit FROM journal ORDER BY version"
     /// Tells all states apart.
     package static let poll = SQLPlan(.single, [.query(SQLStatement(.read, "SELECT version FROM newest"))])
+    /// Changes only the version.
+    package static let tick = SQLPlan(.single, [.execute(SQLStatement(.write, Self.mark.sql))])
     /// Reads everything but the journal.
     package static let dump = SQLPlan(
         .closure(isDeferred: true, commits: true),
@@ -142,6 +146,35 @@ package struct SQLGenerator: Sendable {
         let ends = isDeferred ? [("BEGIN", "END"), ("SAVEPOINT whole", "RELEASE whole")] : [("BEGIN EXCLUSIVE", "END")]
         let (begin, end) = self.random.pick(ends)
         return SQLPlan(.manual, [.control(begin)] + requests + [commits ? .control(end) : .rollback])
+    }
+
+    /// An optimistic transaction, for a client without a session.
+    package mutating func optimistic() -> SQLPlan {
+        let changes = self.random.chance(self.changes)
+        // With the write lock, the client sets this PRAGMA while it runs others.
+        let reads = self.queries(count: self.random.below(3)) { !$0.contains("query_only") }
+        let version = self.random.once(in: 2) ? Self.poll.requests : []
+        let writes = self.random.once(in: 4) ? [] : [self.batch(changes: changes)]
+        return SQLPlan(.optimistic(commits: self.random.chance(80)), reads + version + writes)
+    }
+
+    /// The queries of a live query, which has no session for PRAGMAs.
+    package mutating func observed() -> [SQLRequest] {
+        self.queries(count: 1 + self.random.below(2)) {
+            !$0.lowercased().contains("pragma") && !$0.hasPrefix("EXPLAIN")
+        }
+    }
+
+    private mutating func queries(count: Int, where isSuitable: (String) -> Bool) -> [SQLRequest] {
+        let lists = ["SELECT id, amount FROM parent WHERE id IN (SELECT value FROM json_each('[1, 4]')) ORDER BY id"]
+        var requests: [SQLRequest] = []
+        while requests.count < count {
+            // The result of such a row often stays the same while its page changes.
+            let rare = self.random.pick(lists + ["SELECT name FROM parent WHERE id = \(self.number())"])
+            let statement = self.random.once(in: 3) ? SQLStatement(.read, rare) : self.query()
+            if isSuitable(statement.sql) { requests.append(.query(statement)) }
+        }
+        return requests
     }
 
     /// A transaction in one request, which may fail after its commit.

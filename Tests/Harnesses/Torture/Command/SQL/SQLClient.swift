@@ -72,12 +72,26 @@ struct SQLClient {
             if hasSession, units.contains(where: \.leavesSessionInDoubt) || sender.isBroken { return }
             if sender.hasLostLeader { refusals -= 1 }
             if refusals == 0 { return }
+            if self.role == .writer ? self.random.once(in: 3) : self.role == .reader && self.random.once(in: 12) {
+                await self.sendOptimistically()
+            }
             // The next read shows whether the response was ahead of its commit.
             if self.role == .reader, self.random.chance(75) {
                 let poller = SQLSender(round: self.round, source: self.round.clients[0], encoding: .protobuf, client: 0)
                 _ = await poller.send(SQLGenerator.poll, SQLSender.Manner(timeout: .milliseconds(500)))
             }
         }
+    }
+
+    private mutating func sendOptimistically() async {
+        let client = self.random.below(2)
+        let sender = SQLSender(
+            round: self.round, source: self.round.clients[client], encoding: .protobuf, client: client)
+        var generator = SQLGenerator(
+            seed: self.random.next(), changes: self.role == .writer ? 90 : 4, hasSession: false, hasBatches: true)
+        generator.knownVersion = self.round.knownVersion
+        let plan = generator.optimistic()
+        _ = await sender.send(plan, self.manner(for: plan, of: sender))
     }
 
     private mutating func rest() async {

@@ -28,13 +28,13 @@ final class SQLSender: Sendable {
     }
 
     /// The error with which a closure rolls back its transaction.
-    private struct Rollback: Error {}
+    struct Rollback: Error {}
 
     let encoding: DqliteConnectionConfiguration.Encoding
     /// The position among the clients of the round, or `nil` for a session.
     let client: Int?
-    private let round: SQLRound
-    private let source: any DqliteQueryable
+    let round: SQLRound
+    let source: any DqliteQueryable
     private let session: Int?
     private let state = Mutex(State())
 
@@ -51,7 +51,7 @@ final class SQLSender: Sendable {
     /// Whether the last plan has met a node that does not lead or does not respond.
     var hasLostLeader: Bool { self.state.withLock { $0.hasLostLeader } }
 
-    private var now: Duration { self.round.run.clock.now }
+    var now: Duration { self.round.run.clock.now }
     private var hasEarlyNodes: Bool { self.encoding == .dqlite && self.round.workload.hasEarlyResponses }
 
     /// Returns one unit, or one for each attempt of a transaction.
@@ -66,12 +66,18 @@ final class SQLSender: Sendable {
             units = await Self.cancel(after: delay) {
                 await self.transact(plan.requests, isDeferred ? .deferred : .immediate, commits: commits, manner)
             }
+        case .optimistic(let commits):
+            var random = manner.disturbances.map { SeededRandom(seed: ~$0) }
+            let timeout = random?.once(in: 2) == true ? random?.moment() : nil
+            units = await Self.cancel(after: timeout == nil ? random?.moment() : nil) {
+                await self.runOptimistically(plan.requests, commits: commits, timeout: timeout ?? manner.timeout)
+            }
         }
         for unit in units { self.round.record(unit) }
         return units
     }
 
-    private func makeUnit() -> SQLUnit {
+    func makeUnit() -> SQLUnit {
         var unit = SQLUnit(number: self.round.run.nextNumber(), session: self.session, client: self.client)
         let place = (self.source as? DqliteConnection).map { "on \($0.address)" } ?? "of a DqliteClient"
         unit.route = "\(place), in the \(self.encoding) encoding"
@@ -161,7 +167,7 @@ final class SQLSender: Sendable {
     // MARK: Calls
 
     /// - Parameter random: Chooses a short timeout or a cancellation, unless it is `nil`.
-    private func call(
+    func call(
         _ request: SQLRequest, of unit: Int, on source: any DqliteQueryable, _ options: DqliteCallOptions,
         _ random: inout SeededRandom?
     ) async -> SQLCall {
@@ -199,11 +205,7 @@ final class SQLSender: Sendable {
     private func results(
         of request: SQLRequest, unit: Int, on source: any DqliteQueryable, _ options: DqliteCallOptions
     ) async throws -> [SQLResult] {
-        func query(_ statement: SQLStatement) -> DqliteQuery {
-            let values = statement.sql.split(separator: ";").filter { $0.utf8.contains(UInt8(ascii: "?")) }
-            return DqliteQuery(
-                unsafeSQL: statement.sql, bindings: DqliteBindings(values.map { _ in .integer(Int64(unit)) }))
-        }
+        func query(_ statement: SQLStatement) -> DqliteQuery { Self.query(statement, unit: unit) }
         switch request {
         case .execute(let statement):
             let result =
@@ -229,11 +231,21 @@ final class SQLSender: Sendable {
         case .batch(let statements):
             var batch = DqliteBatch()
             for statement in statements { batch.add(query(statement), requiringChanges: statement.requiredChanges) }
-            return try await source.execute(batch, options: options).outputs.map { output in
-                SQLResult(
-                    rows: try output.rows.map(Self.values), changes: Int(output.result.changes),
-                    rowID: Int(output.result.lastInsertRowID))
-            }
+            return try await Self.results(of: source.execute(batch, options: options))
+        }
+    }
+
+    static func query(_ statement: SQLStatement, unit: Int) -> DqliteQuery {
+        let values = statement.sql.split(separator: ";").filter { $0.utf8.contains(UInt8(ascii: "?")) }
+        return DqliteQuery(
+            unsafeSQL: statement.sql, bindings: DqliteBindings(values.map { _ in .integer(Int64(unit)) }))
+    }
+
+    static func results(of batch: DqliteBatchResults) throws -> [SQLResult] {
+        try batch.outputs.map { output in
+            SQLResult(
+                rows: try output.rows.map(Self.values), changes: Int(output.result.changes),
+                rowID: Int(output.result.lastInsertRowID))
         }
     }
 
@@ -253,7 +265,7 @@ final class SQLSender: Sendable {
     /// those of plain SQLite.
     private static let refusals: Set<UInt64> = [4, 5, 7, 9, 10, 11, 13, 14, 516, 517, 1100, 1101]
 
-    private func response(for error: any Error, timeout: Duration?) -> SQLResponse {
+    func response(for error: any Error, timeout: Duration?) -> SQLResponse {
         let outcome = Outcome(error)
         self.round.run.checkForUnverifiedPage(error)
         guard let error = error as? DqliteError else { return .error(code: -1, message: "\(error)", outcome) }

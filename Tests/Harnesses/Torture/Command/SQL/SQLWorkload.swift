@@ -39,7 +39,7 @@ struct SQLWorkload: Sendable {
                     // The next round need not wait for slow calls.
                     let (end, seed) = (self.run.clock.now + Self.roundLength, random.next())
                     checks.addTask {
-                        await round.perform(seed: seed, until: end)
+                        await round.withLiveQueries(seed: ~seed) { await round.perform(seed: seed, until: end) }
                         await self.check(round)
                     }
                     try? await self.run.rest(Self.roundLength)
@@ -80,7 +80,8 @@ struct SQLWorkload: Sendable {
     }
 
     /// Repeats a closure until it succeeds. Reports a violation if it still fails long after the last fault.
-    private func persist<Value>(_ body: () async throws -> Value) async -> Value? {
+    @discardableResult
+    func persist<Value>(_ body: () async throws -> Value) async -> Value? {
         var end = self.run.clock.now + Self.patience
         while !Task.isCancelled {
             do {

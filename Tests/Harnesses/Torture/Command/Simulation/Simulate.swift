@@ -35,7 +35,7 @@ struct Simulate: AsyncParsableCommand {
         "trustsSnapshotBeforeItOpens", "takesAnyCommitAsProof", "hidesLostSession", "deniesStatementThatRan",
         "provesOnlySomeErrors", "reservesOnlyWhenApplied", "selectsByClock", "expiresByClock", "deletesLastState",
         "deletesOnlyAfterWrites", "storesOnlyAsLeader", "ignoresFailedRead", "ignoresFailedWrite", "repeatsFailedSync",
-        "syncsNoDirectory", "usesAnyVersion",
+        "syncsNoDirectory", "usesAnyVersion", "ignoresLastRead", "keepsWaitingAfterChange",
     ]
 
     /// Has the options `--seed` and `--keep`.

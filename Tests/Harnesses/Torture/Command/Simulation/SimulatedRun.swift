@@ -1,3 +1,4 @@
+import Crowd
 import DqliteClient
 import Foundation
 import NodeProcess
@@ -86,6 +87,7 @@ struct SimulatedRun: Sendable {
                         try await SimulatedOperator(client: client, cluster: self.cluster).run(seed: ~self.seed)
                     }
                 }
+                if plan.hasCrowd { group.addTask { try await self.overload(client) } }
                 if plan.loads.contains(.marks) {
                     group.addTask { while !self.run.isOver { try await self.checkDurability(client) } }
                 }
@@ -183,6 +185,22 @@ struct SimulatedRun: Sendable {
             name, try await client.database(named: name), in: self.cluster, seed: self.seed &* 7 &+ UInt64(number))
         try await tenant.run()
         await self.require("\(name) cannot be read") { if await !tenant.read() { throw CancellationError() } }
+    }
+
+    /// Overloads a database in phases, until the faults end.
+    private func overload(_ client: DqliteClient) async throws {
+        let database = try await client.database(named: "crowd.db")
+        await self.require("crowd.db cannot be created") { try await database.execute(Crowd.schema) }
+        let crowd = Crowd([database])
+        var calls: [Crowd.Call] = []
+        while !self.run.isOver {
+            calls += try await crowd.run(calls.count..<calls.count + 500, interval: .milliseconds(8))
+            try await self.run.rest(.seconds(10))
+        }
+        if calls.contains(where: { $0.error?.isOverload == true }) { await self.cluster.count(.overload) }
+        await self.require("crowd.db cannot be read") {
+            if let text = try await crowd.contradiction(of: calls) { self.cluster.report(.lost, text) }
+        }
     }
 
     // MARK: Checks

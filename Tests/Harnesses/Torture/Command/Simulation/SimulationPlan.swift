@@ -29,6 +29,8 @@ struct SimulationPlan: Sendable {
     let ordeals: [Ordeal]
     let lanes: [[Fault.Kind]]
     let loads: [Load]
+    /// Whether one database gets more writes than it can run.
+    let hasCrowd: Bool
     /// The longest pause between two faults of a lane.
     let calm: Duration
     let longestFault: Duration
@@ -65,7 +67,7 @@ struct SimulationPlan: Sendable {
         let position = duration == nil ? Int(seed % 24) : 1
         let (isLong, risksData) = (position == 0, position % 6 == 3)
         let ordeal = position % 4 == 2 ? (Ordeal.allCases + [.fullDisks])[position / 4] : nil
-        self.isDense = !isLong
+        (self.isDense, self.hasCrowd) = (!isLong, position % 6 < 2)
         let odds: [Ordeal: Int] = [.lastingFault: 67, .fullDisks: 33, .lostDatabase: 25, .lossOfOthers: 17]
         self.ordeals = Ordeal.allCases.filter { isLong ? random.chance(odds[$0] ?? 100) : $0 == ordeal }
         let seconds = isLong ? random.pick([30, 60, 90]) : ordeal != nil ? 8 : risksData ? 30 : 20
@@ -104,6 +106,7 @@ struct SimulationPlan: Sendable {
         self.backupInterval = .seconds(random.pick([2, 2, isLong ? 10 : 1]))
         let idleLimit = random.pick([1, 5, isLong ? 30 : 1])
         self.checkpointTime = .seconds(idleLimit + 5)
+        let leavesCheckpointsToMemory = memory < 256 && seed % 5 < 3
         self.settings = [
             "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=\(segmentSize)MiB",
             "MEMORY_LIMIT=\(memory)MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
@@ -113,7 +116,7 @@ struct SimulationPlan: Sendable {
             "BACKUP_INTERVAL=\(isLong || ordeal != nil ? 20 : 10)s",
             "BACKUP_RETENTION=\(self.retention.components.seconds)s",
             "EARLY_RESPONSES=\(self.hasEarlyResponses ? "yes" : "no")",
-        ].map { "DQLITE_" + $0 }
+        ].filter { !leavesCheckpointsToMemory || !$0.hasPrefix("CHECKPOINT_PAGES") }.map { "DQLITE_" + $0 }
     }
 }
 

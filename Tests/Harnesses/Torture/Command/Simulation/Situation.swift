@@ -4,7 +4,7 @@ enum Situation: String, CaseIterable, Sendable {
     case ambush, lostUnsyncedData, powerFailureOfAll, checkedDisks, importedTenant, deletedTenant, vacuumedTenant,
         checkedBackup, restoredMoment
     case damageOnSeveralNodes, damageOnAllNodes, lostDatabase
-    case endedSession, endedWriter, indexWithDefinitions, adoptedVersion, deferredReindex
+    case endedSession, endedWriter, indexWithDefinitions, adoptedVersion, deferredReindex, overload
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
     case smallDisks, lossOfLargeDisk, snapshotWithLostDatabase
     case ambiguousTime, lastWholeState, fullStorage, orderlyStop

@@ -2,7 +2,7 @@ package import NIOCore
 
 /// Runs tasks on an event loop.
 package final class EventLoopTaskExecutor: TaskExecutor {
-    private let loop: any EventLoop
+    let loop: any EventLoop
 
     package init(_ loop: any EventLoop) { self.loop = loop }
 

@@ -1,0 +1,117 @@
+import BenchmarkSupport
+import Dqlite
+import Synchronization
+
+/// Lets the three copies begin transactions at a fixed rate above their capacity, as the requests of a web server do.
+///
+/// The capacity is the rate of 15 tasks that wait for each transaction. The figures are from the last two thirds of a run.
+struct OverloadBenchmark {
+    private enum Form: CaseIterable { case closure, batch }
+
+    private final class Ends: Sendable {
+        struct Figures {
+            var durations: [Double] = []
+            var successes = [0, 0, 0]
+            var refused = 0
+            var otherFailures = 0
+        }
+
+        let figures = Mutex(Figures())
+    }
+
+    /// The first one leads.
+    let copies: [DqliteDatabase]
+    let turns: Turns
+
+    private var length: Duration { self.turns.rounds == 1 ? .seconds(3) : .seconds(30) }
+
+    func run() async throws {
+        try await self.copies[0].execute(
+            """
+            CREATE TABLE stock (id INTEGER PRIMARY KEY, count INTEGER NOT NULL);
+            CREATE TABLE sale (id INTEGER PRIMARY KEY, item INTEGER NOT NULL);
+            WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000)
+            INSERT INTO stock SELECT i, 1000000 FROM n
+            """)
+        printLine(
+            "| Overload | Capacity | Offered | Successes / capacity | Median, s | Refused | Other failures | Shares |")
+        for form in Form.allCases {
+            for factor in [1.5, 4] { try await self.overload(form, factor: factor, capacity: self.capacity(of: form)) }
+        }
+    }
+
+    private static func sell(_ form: Form, on copy: DqliteDatabase) async throws {
+        let item = Int.random(in: 1...10_000)
+        let read: DqliteQuery = "SELECT count FROM stock WHERE id = \(item)"
+        let writes: [DqliteQuery] = [
+            "UPDATE stock SET count = count - 1 WHERE id = \(item)", "INSERT INTO sale (item) VALUES (\(item))",
+        ]
+        switch form {
+        case .closure:
+            try await copy.write { transaction in
+                _ = try await transaction.value(read, as: Int.self)
+                for query in writes { try await transaction.execute(query) }
+            }
+        case .batch:
+            var batch = DqliteBatch()
+            for query in [read] + writes { batch.add(query) }
+            try await copy.execute(batch)
+        }
+    }
+
+    private func capacity(of form: Form) async throws -> Double {
+        let time = self.length / 10
+        let end = ContinuousClock.now + time
+        return try await withThrowingTaskGroup(of: Int.self) { group in
+            for task in 0..<15 {
+                group.addTask { [copy = self.copies[task % 3]] in
+                    var count = 0
+                    while ContinuousClock.now < end {
+                        try await Self.sell(form, on: copy)
+                        count += 1
+                    }
+                    return count
+                }
+            }
+            return Double(try await group.reduce(0, +)) / time.inSeconds
+        }
+    }
+
+    private func overload(_ form: Form, factor: Double, capacity: Double) async throws {
+        let (start, ends) = (ContinuousClock.now, Ends())
+        let counted = (start + self.length / 3)..<(start + self.length)
+        try await withThrowingDiscardingTaskGroup { group in
+            var begun = 0
+            while case let now = ContinuousClock.now, now < counted.upperBound {
+                while Double(begun) < (now - start).inSeconds * capacity * factor {
+                    group.addTask { [position = begun % 3, copies] in
+                        var failure: DqliteError?
+                        do { try await Self.sell(form, on: copies[position]) } catch let error as DqliteError {
+                            failure = error
+                        }
+                        guard case let end = ContinuousClock.now, counted.contains(end) else { return }
+                        ends.figures.withLock { figures in
+                            if let failure {
+                                if failure.isOverload { figures.refused += 1 } else { figures.otherFailures += 1 }
+                            } else {
+                                figures.durations.append((end - now).inSeconds)
+                                figures.successes[position] += 1
+                            }
+                        }
+                    }
+                    begun += 1
+                }
+                try await Task.sleep(for: .milliseconds(2))
+            }
+        }
+        let figures = ends.figures.withLock { $0 }
+        let count = Double(figures.durations.count)
+        let cells = [
+            "\(form)", format(capacity, 0), format(factor, 1),
+            format(count / (self.length * 2 / 3).inSeconds / capacity, 2),
+            count > 0 ? format(median(figures.durations), 2) : "-", "\(figures.refused)", "\(figures.otherFailures)",
+            figures.successes.map { format(Double($0) / count, 2) }.joined(separator: " : "),
+        ]
+        printLine("|", cells.joined(separator: " | "), "|")
+    }
+}

@@ -1,0 +1,72 @@
+extension DqliteQueryable {
+    /// Runs a transaction whose closure holds no lock. It reads from a nearby copy, and adds its writes to a batch. In
+    /// one round trip, the leader then checks that the reads still have the same results, and commits the writes.
+    ///
+    /// ```swift
+    /// try await database.withOptimisticTransaction { snapshot, writes in
+    ///     let stock: Int = try await snapshot.value("SELECT stock FROM item WHERE id = \(item)")
+    ///     guard stock > 0 else { throw SoldOut() }
+    ///     writes.add("UPDATE item SET stock = \(stock - 1) WHERE id = \(item)")
+    /// }
+    /// ```
+    /// **The closure can run again, so only its result or its error may leave it.** If a read has changed or failed,
+    /// it runs like that of ``write(timeout:file:line:_:)``, with the write lock. So it does in a transaction, on a
+    /// ``DqliteConnection``, and with older nodes. The reads are also checked if the closure throws or writes nothing.
+    ///
+    /// The closure cannot read its own writes, so a query after the first write fails.
+    ///
+    /// - Parameters:
+    ///   - options: Overrides for the call. The timeout applies to each query, to the batch, and to a run with the lock.
+    ///   - file: The file of the call, which errors name.
+    ///   - line: The line of the call, which errors name.
+    ///   - body: Runs queries on its first parameter, and then adds statements to its second.
+    /// - Returns: The result of `body`, and those of its writes.
+    /// - Throws: The error that `body` throws, or ``DqliteError``.
+    @discardableResult
+    public func withOptimisticTransaction<Value>(
+        options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line,
+        _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
+    ) async throws -> (value: Value, results: DqliteBatchResults) {
+        try await self.withOptimisticTransaction(options: options, file: file, line: line, body)
+    }
+
+    /// Runs the closure of an optimistic transaction with the write lock.
+    public func withOptimisticTransaction<Value>(
+        options: DqliteCallOptions, file: String, line: Int,
+        _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
+    ) async throws -> (value: Value, results: DqliteBatchResults) {
+        try await self.withLock(options, file, line, body)
+    }
+
+    func withLock<Value>(
+        _ options: DqliteCallOptions, _ file: String, _ line: Int,
+        _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
+    ) async throws -> (value: Value, results: DqliteBatchResults) {
+        var (sharing, own) = (options, DqliteCallOptions(timeout: options.timeout))
+        (sharing.sharesCommits, own.sendsSQLUnchanged) = (true, options.sendsSQLUnchanged)
+        var (value, outputs) = try await self.withTransaction(
+            .immediate, retry: .ifNotCommitted, options: sharing, file: file, line: line
+        ) { transaction -> (Value, [DqliteBatchOutput]) in
+            let snapshot = DqliteSnapshot(in: transaction, options: own)
+            defer { _ = snapshot.end() }
+            let (value, batch) = try await snapshot.collectWrites(of: body)
+            guard !batch.elements.isEmpty else { return (value, []) }
+            return (value, try await transaction.execute(batch, options: own, file: file, line: line).outputs)
+        }
+        if !(self is DqliteTransaction) { for index in outputs.indices { outputs[index].outcome = .committed } }
+        return (value, DqliteBatchResults(outputs: outputs))
+    }
+}
+
+extension DqliteSnapshot {
+    /// Runs the closure of an optimistic transaction.
+    func collectWrites<Value>(
+        of body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
+    ) async throws -> (Value, DqliteBatch) {
+        var batch = DqliteBatch()
+        batch.snapshot = self
+        let value = try await body(self, &batch)
+        batch.snapshot = nil
+        return (value, batch)
+    }
+}

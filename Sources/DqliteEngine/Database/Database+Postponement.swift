@@ -1,0 +1,52 @@
+internal import CReplicaPager
+internal import CSQLite
+internal import DqliteRaft
+internal import DqliteThreads
+internal import Synchronization
+
+/// Lets memory decide about a checkpoint that would write pages all over the file, as inserts with random keys cause
+/// it. The longer it waits, the more changes share the write of each page.
+extension Database {
+    /// Frees superseded images instead of writing a checkpoint. Returns `false` if the checkpoint has to run.
+    func postponeCheckpoint() -> Bool {
+        let policy = self.parts.configuration
+        guard policy.postponedPages > 0 else { return false }
+        let (statistics, now) = (self.pager.statistics, self.parts.clock.now)
+        let frames = statistics.unsavedFrames
+        let fits = frames < policy.postponedPages && statistics.memory < policy.hardMemoryLimit / 8 * 3
+        let pays = fits && statistics.spill_files == 0 && self.canWait(at: now) && self.thinScatteredPages(of: frames)
+        let isPostponed = self.parts.postponement.withLock { holder in
+            let own = ObjectIdentifier(self)
+            guard holder.map({ $0.database == own || $0.end <= now }) ?? true else { return false }
+            holder = pays ? (own, now + policy.checkpointIdleLimit) : nil
+            return pays
+        }
+        let alarm = self.state.withLock { state -> Instant?? in
+            // Writers may have begun to wait for this checkpoint meanwhile.
+            guard isPostponed, !state.checkpoint.holdsWriters else { return nil }
+            // The overlay has the superseded images too.
+            (state.checkpoint.postponedFrames, state.checkpoint.wantsRebuild) = (frames, true)
+            state.checkpoint.isScheduled = false
+            return .some(state.checkpoint.idleDeadline)
+        }
+        guard let alarm else { return false }
+        if let alarm { self.setAlarm(at: alarm) }
+        self.lane.wake()
+        self.settled.withLock { self.settled.broadcast() }
+        return true
+    }
+
+    private func canWait(at now: Instant) -> Bool {
+        self.state.withLock { !$0.checkpoint.isFailing && $0.checkpoint.idleDeadline.map { now < $0 } == true }
+    }
+
+    /// Returns `true` if many of the frames are of different pages of the file. A checkpoint of a few pages is cheap,
+    /// and new pages are rarely written again.
+    private func thinScatteredPages(of frames: Int) -> Bool {
+        guard self.pager.beginBackfill(limit: self.parts.replicator.durableIndex.rawValue).0.value == SQLITE_OK else {
+            return false
+        }
+        defer { self.pager.endBackfill(isComplete: false) }
+        return self.pager.thinBackfill() >= frames / 5
+    }
+}

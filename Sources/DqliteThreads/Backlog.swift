@@ -1,0 +1,75 @@
+/// Decides which calls a queue refuses, so that an overload costs only the excess (rule 68).
+///
+/// The queue always serves its oldest call. It is overloaded if, at the pace at which that call has moved up, a new
+/// call would not get its turn in time. New calls then wait only briefly, until the queue is short again.
+///
+/// Times are seconds since any fixed moment.
+package struct Backlog: Sendable {
+    /// A call in the queue.
+    package struct Place: Hashable, Sendable {
+        fileprivate let arrival: Double
+        fileprivate let timeout: Double
+        fileprivate let earlierTurns: Int
+        fileprivate let arrivedInOverload: Bool
+    }
+
+    private struct Overload {
+        /// Calls with a longer timeout wait as usual.
+        var timeout: Double
+        let start: Double
+        /// When the queue was last too long, or has last refused a call.
+        var lastSign: Double
+
+        /// Callers that wait for each other look like an overload while they are refused, so it ends regularly.
+        func lasts(at now: Double) -> Bool {
+            now < min(self.lastSign + self.timeout / 4, self.start + self.timeout * 10)
+        }
+    }
+
+    /// The number of turns from which their pace counts. A few long transactions say nothing about the next ones.
+    private static let sample = 8
+    /// The time between two searches for calls to refuse.
+    private static let searchInterval = 0.02
+
+    private var turns = 0
+    private var lastTurn = -Double.infinity
+    /// The longest time without a turn that the oldest call has seen.
+    private var pause = (length: 0.0, end: -Double.infinity)
+    private var overload: Overload?
+    private var nextSearch = -Double.infinity
+
+    package init() {}
+
+    /// Returns the place of a call that has to wait, for at most `timeout`.
+    package func place(at now: Double, timeout: Double) -> Place {
+        let isAffected = self.overload.map { $0.lasts(at: now) && timeout <= $0.timeout } ?? false
+        return Place(arrival: now, timeout: timeout, earlierTurns: self.turns, arrivedInOverload: isAffected)
+    }
+
+    /// Records that a call gets its turn while others remain. Returns `true` if the queue should now pass those to
+    /// ``refuses(_:at:)``, except for the newest one, so that the next turn is not left unused.
+    package mutating func served(_ place: Place, before others: Int, at now: Double) -> Bool {
+        let pause = now - max(self.lastTurn, place.arrival)
+        if pause > self.pause.length || self.pause.end <= place.arrival { self.pause = (pause, now) }
+        let (turns, time) = (self.turns - place.earlierTurns, now - place.arrival - self.pause.length)
+        (self.turns, self.lastTurn) = (self.turns + 1, now)
+        if self.overload?.lasts(at: now) == false { self.overload = nil }
+        if turns >= Self.sample, time >= place.timeout / 4, Double(others) * time / Double(turns) > place.timeout {
+            // The calls of one kind have used different parts of their timeout before they arrive.
+            let timeout = max(place.timeout * 1.25, self.overload?.timeout ?? 0)
+            self.overload = Overload(timeout: timeout, start: self.overload?.start ?? now, lastSign: now)
+        }
+        guard self.overload != nil, now >= self.nextSearch else { return false }
+        self.nextSearch = now + Self.searchInterval
+        return true
+    }
+
+    /// Returns `true` if a waiting call has to fail now.
+    package mutating func refuses(_ place: Place, at now: Double) -> Bool {
+        guard let overload, place.timeout <= overload.timeout else { return false }
+        // An earlier call keeps its place, unless it has hardly any time left to run.
+        guard now - place.arrival > place.timeout * (place.arrivedInOverload ? 1 / 32 : 15 / 16) else { return false }
+        self.overload?.lastSign = now
+        return true
+    }
+}

@@ -1,0 +1,54 @@
+import Crowd
+import Dqlite
+import DqliteTesting
+import Testing
+
+/// More writes than a database can run (rule 68). Each holds the lock for 20 ms, and has a timeout of 2 seconds.
+@Suite(.timeLimit(.minutes(3)), .serialized)
+struct OverloadTests {
+    private func withCrowd(_ body: (Crowd, DqliteDatabase) async throws -> Void) async throws {
+        try await DqliteTestCluster.withDatabases { cluster in
+            let copies = try (1...3).map { try cluster.database($0) }
+            try await copies[0].execute(Crowd.schema)
+            try await body(Crowd(copies), copies[0])
+        }
+    }
+
+    @Test func copiesShareTheCapacityAndTheExcessFailsEarly() async throws {
+        try await self.withCrowd { crowd, _ in
+            // These calls arrive for 12 seconds, and the first 4 of them fill the queue.
+            let calls = try await crowd.run(0..<1800, interval: .seconds(1) / 150)
+            #expect(try await crowd.contradiction(of: calls) == nil)
+            let late = calls[600...]
+            let successes = late.filter { $0.error == nil }
+            #expect(successes.count > 8 * 50 * 7 / 10)
+            for copy in 0..<3 { #expect(successes.count { $0.number % 3 == copy } > successes.count / 5) }
+            #expect(late.map(\.duration).sorted()[late.count * 9 / 10] < .milliseconds(500))
+            let errors = late.compactMap(\.error)
+            #expect(errors.count { $0.isOverload && $0.isBusy && $0.canBeRetried } > errors.count * 95 / 100)
+            #expect(errors.last?.description.contains("overloaded") == true)
+        }
+    }
+
+    @Test func burstThatDrainsInTimeSucceeds() async throws {
+        try await self.withCrowd { crowd, _ throws in
+            #expect(try await crowd.run(0..<75, interval: .zero).compactMap(\.error).isEmpty)
+        }
+    }
+
+    @Test func writersBehindALongTransactionKeepTheirOrder() async throws {
+        try await self.withCrowd { _, database in
+            try await database.execute("CREATE TABLE arrival (number)")
+            try await withThrowingDiscardingTaskGroup { group in
+                group.addTask { try await database.write { _ in try await Task.sleep(for: .seconds(4)) } }
+                for number in 0..<300 {
+                    try await Task.sleep(for: .milliseconds(10))
+                    group.addTask { try await database.execute("INSERT INTO arrival VALUES (\(number))") }
+                }
+            }
+            // Up to 64 calls are on their way at a time, in different sessions.
+            let numbers = try await database.values("SELECT number FROM arrival", as: Int.self).collect()
+            #expect(numbers.count == 300 && numbers.enumerated().allSatisfy { abs($0 - $1) < 64 })
+        }
+    }
+}
