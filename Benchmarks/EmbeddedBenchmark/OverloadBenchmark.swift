@@ -12,6 +12,7 @@ struct OverloadBenchmark {
         struct Figures {
             var durations: [Double] = []
             var successes = [0, 0, 0]
+            var ended = 0
             var refused = 0
             var otherFailures = 0
         }
@@ -35,9 +36,17 @@ struct OverloadBenchmark {
             """)
         printLine(
             "| Overload | Capacity | Offered | Successes / capacity | Median, s | Refused | Other failures | Shares |")
-        for form in Form.allCases {
-            for factor in [1.5, 4] { try await self.overload(form, factor: factor, capacity: self.capacity(of: form)) }
+        for form in Self.selected(from: Form.allCases) {
+            for factor in Self.selected(from: [1.5, 4]) {
+                try await self.overload(form, factor: factor, capacity: self.capacity(of: form))
+            }
         }
+    }
+
+    /// Returns the values that the arguments name, such as `batch` or `4.0`, or else all.
+    private static func selected<Value>(from values: [Value]) -> [Value] {
+        let named = values.filter { CommandLine.arguments.contains("\($0)") }
+        return named.isEmpty ? values : named
     }
 
     private static func sell(_ form: Form, on copy: DqliteDatabase) async throws {
@@ -80,30 +89,31 @@ struct OverloadBenchmark {
     private func overload(_ form: Form, factor: Double, capacity: Double) async throws {
         let (start, ends) = (ContinuousClock.now, Ends())
         let counted = (start + self.length / 3)..<(start + self.length)
-        try await withThrowingDiscardingTaskGroup { group in
-            var begun = 0
-            while case let now = ContinuousClock.now, now < counted.upperBound {
-                while Double(begun) < (now - start).inSeconds * capacity * factor {
-                    group.addTask { [position = begun % 3, copies] in
-                        var failure: DqliteError?
-                        do { try await Self.sell(form, on: copies[position]) } catch let error as DqliteError {
-                            failure = error
-                        }
-                        guard case let end = ContinuousClock.now, counted.contains(end) else { return }
-                        ends.figures.withLock { figures in
-                            if let failure {
-                                if failure.isOverload { figures.refused += 1 } else { figures.otherFailures += 1 }
-                            } else {
-                                figures.durations.append((end - now).inSeconds)
-                                figures.successes[position] += 1
-                            }
+        var begun = 0
+        while case let now = ContinuousClock.now, now < counted.upperBound {
+            while Double(begun) < (now - start).inSeconds * capacity * factor {
+                // A task group would search all its children whenever one ends.
+                Task { [position = begun % 3, copies] in
+                    var failure: (any Error)?
+                    do { try await Self.sell(form, on: copies[position]) } catch { failure = error }
+                    let end = ContinuousClock.now
+                    ends.figures.withLock { figures in
+                        figures.ended += 1
+                        guard counted.contains(end) else { return }
+                        switch failure {
+                        case let error as DqliteError where error.isOverload: figures.refused += 1
+                        case .some: figures.otherFailures += 1
+                        case nil:
+                            figures.durations.append((end - now).inSeconds)
+                            figures.successes[position] += 1
                         }
                     }
-                    begun += 1
                 }
-                try await Task.sleep(for: .milliseconds(2))
+                begun += 1
             }
+            try await Task.sleep(for: .milliseconds(2))
         }
+        while ends.figures.withLock({ $0.ended }) < begun { try await Task.sleep(for: .milliseconds(50)) }
         let figures = ends.figures.withLock { $0 }
         let count = Double(figures.durations.count)
         let cells = [

@@ -28,8 +28,6 @@ package struct Backlog: Sendable {
 
     /// The number of turns from which their pace counts. A few long transactions say nothing about the next ones.
     private static let sample = 8
-    /// The time between two searches for calls to refuse.
-    private static let searchInterval = 0.02
 
     private var turns = 0
     private var lastTurn = -Double.infinity
@@ -39,6 +37,9 @@ package struct Backlog: Sendable {
     private var nextSearch = -Double.infinity
 
     package init() {}
+
+    /// Returns the time between two searches through a queue, with which they take only a small share of the time.
+    package static func searchInterval(for count: Int) -> Double { max(0.01, Double(count) * 1e-5) }
 
     /// Returns the place of a call that has to wait, for at most `timeout`.
     package func place(at now: Double, timeout: Double) -> Place {
@@ -60,7 +61,7 @@ package struct Backlog: Sendable {
             self.overload = Overload(timeout: timeout, start: self.overload?.start ?? now, lastSign: now)
         }
         guard self.overload != nil, now >= self.nextSearch else { return false }
-        self.nextSearch = now + Self.searchInterval
+        self.nextSearch = now + Self.searchInterval(for: others)
         return true
     }
 

@@ -1,4 +1,5 @@
 import CReplicaPager
+import DqliteProtocol
 import DqliteThreads
 import Synchronization
 import TestSupport

@@ -90,7 +90,7 @@ struct OptimisticTransactionTests {
     }
 
     @Test(arguments: [false, true]) func errorOfTheClosureComesFromCurrentRows(conflicts: Bool) async throws {
-        try await self.withCopies { database, other in
+        try await self.withCopies { database, other throws in
             var runs = 0
             await #expect(throws: Stop(balance: conflicts ? 7 : 100)) {
                 try await database.withOptimisticTransaction { snapshot, writes in
@@ -110,7 +110,8 @@ struct OptimisticTransactionTests {
     @Test func closureHasTheSameRulesWithAndWithoutTheLock() async throws {
         func check(_ source: some DqliteQueryable) async throws {
             let (insert, results) = try await source.withOptimisticTransaction { snapshot, writes in
-                #expect(try await snapshot.read { try await $0.value(Self.balance, as: Int.self) } == 100)
+                let balance = try await snapshot.read { try await $0.value(Self.balance, as: Int.self) }
+                #expect(balance == 100)
                 let insert = writes.add("INSERT INTO event (text) VALUES ('a') RETURNING text")
                 let late = await #expect(throws: DqliteError.self) { try await snapshot.query(Self.balance) }
                 #expect(late?.description.contains("cannot read its own writes") == true)

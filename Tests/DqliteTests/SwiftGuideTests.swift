@@ -153,20 +153,22 @@ struct SwiftGuideTests {
         }
     }
 
-    @Test func optimisticTransactionSellsOnlyWhatIsInStock() async throws {
-        struct SoldOut: Error {}
-        func sell(_ item: Int, as number: Int, in database: some DqliteQueryable) async throws -> Int64 {
-            let (sale, results) = try await database.withOptimisticTransaction { snapshot, writes in
-                let stock: Int = try await snapshot.value("SELECT stock FROM item WHERE id = \(item)")
-                guard stock > 0 else { throw SoldOut() }
-                writes.add("UPDATE item SET stock = \(stock - 1) WHERE id = \(item)")
-                return writes.add("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
-            }
-            return try results[sale].result.lastInsertRowID
+    private struct SoldOut: Error {}
+
+    private func sell(_ item: Int, as number: Int, in database: some DqliteQueryable) async throws -> Int64 {
+        let (sale, results) = try await database.withOptimisticTransaction { snapshot, writes in
+            let stock: Int = try await snapshot.value("SELECT stock FROM item WHERE id = \(item)")
+            guard stock > 0 else { throw SoldOut() }
+            writes.add("UPDATE item SET stock = \(stock - 1) WHERE id = \(item)")
+            return writes.add("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
         }
+        return try results[sale].result.lastInsertRowID
+    }
+
+    @Test func optimisticTransactionSellsOnlyWhatIsInStock() async throws {
         try await self.withDatabase { database throws in
-            for number in 1...5 { #expect(try await sell(1, as: number, in: database) == number) }
-            await #expect(throws: SoldOut.self) { try await sell(1, as: 6, in: database) }
+            for number in 1...5 { #expect(try await self.sell(1, as: number, in: database) == number) }
+            await #expect(throws: SoldOut.self) { try await self.sell(1, as: 6, in: database) }
         }
     }
 

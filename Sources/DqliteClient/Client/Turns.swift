@@ -133,7 +133,8 @@ final class Turns: Sendable {
             state.waiting.removeAll { $0.deadline <= now || $0.completion.isOver }
             // Calls of a burst expire at nearly the same time, so do not search the queue for each of them.
             if let next = state.waiting.lazy.map(\.deadline).min() {
-                self.setTimer(at: max(next, now + .milliseconds(10)), &state)
+                let pause = TimeAmount.nanoseconds(Int64(Backlog.searchInterval(for: state.waiting.count) * 1e9))
+                self.setTimer(at: max(next, now + pause), &state)
             }
             return expired
         }

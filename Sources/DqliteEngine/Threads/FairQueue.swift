@@ -31,7 +31,7 @@ struct FairQueue<Element> {
     private let threadsOfDatabase: Int?
     private let reservedThreads: Int
     private let maximumTime: Duration
-    private var lines: [ObjectIdentifier: [(element: Element, database: ObjectIdentifier)]] = [:]
+    private var lines: [ObjectIdentifier: Queue<(element: Element, database: ObjectIdentifier)>] = [:]
     /// The connections with waiting jobs, in the order of their turns.
     private var turns = Queue<ObjectIdentifier>()
     private var running: [Running] = []
@@ -55,7 +55,7 @@ struct FairQueue<Element> {
 
     mutating func append(_ element: Element, for owner: JobOwner) {
         if self.lines[owner.connection] == nil { self.turns.append(owner.connection) }
-        self.lines[owner.connection, default: []].append((element, owner.database))
+        self.lines[owner.connection, default: Queue()].append((element, owner.database))
         self.count += 1
     }
 
@@ -113,7 +113,7 @@ struct FairQueue<Element> {
 
     /// Starts the next job of a connection that was removed from ``turns``.
     private mutating func start(_ element: Element, for owner: JobOwner, now: Instant) -> Running {
-        self.lines[owner.connection]?.removeFirst()
+        _ = self.lines[owner.connection]?.popFirst()
         if self.lines[owner.connection]?.isEmpty ?? true {
             self.lines[owner.connection] = nil
         } else {
