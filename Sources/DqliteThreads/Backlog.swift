@@ -1,7 +1,7 @@
 /// Decides which calls a queue refuses, so that an overload costs only the excess (rule 68).
 ///
-/// The queue always serves its oldest call. It is overloaded if, at the pace at which that call has moved up, a new
-/// call would not get its turn in time. New calls then wait only briefly, until the queue is short again.
+/// The queue always serves its oldest call. It is overloaded when a call gets its turn too late to finish, and the
+/// queue has not become shorter during that wait. Calls then wait only briefly, until the excess ends.
 ///
 /// Times are seconds since any fixed moment.
 package struct Backlog: Sendable {
@@ -10,14 +10,13 @@ package struct Backlog: Sendable {
         fileprivate let arrival: Double
         fileprivate let timeout: Double
         fileprivate let earlierTurns: Int
-        fileprivate let arrivedInOverload: Bool
     }
 
     private struct Overload {
         /// Calls with a longer timeout wait as usual.
         var timeout: Double
         let start: Double
-        /// When the queue was last too long, or has last refused a call.
+        /// When a call was last late or refused.
         var lastSign: Double
 
         /// Callers that wait for each other look like an overload while they are refused, so it ends regularly.
@@ -29,6 +28,7 @@ package struct Backlog: Sendable {
     /// The number of turns from which their pace counts. A few long transactions say nothing about the next ones.
     private static let sample = 8
 
+    private let width: Double
     private var turns = 0
     private var lastTurn = -Double.infinity
     /// The longest time without a turn that the oldest call has seen.
@@ -36,15 +36,15 @@ package struct Backlog: Sendable {
     private var overload: Overload?
     private var nextSearch = -Double.infinity
 
-    package init() {}
+    /// - Parameter width: The number of calls that have a turn at the same time.
+    package init(width: Int = 1) { self.width = Double(width) }
 
     /// Returns the time between two searches through a queue, with which they take only a small share of the time.
     package static func searchInterval(for count: Int) -> Double { max(0.01, Double(count) * 1e-5) }
 
     /// Returns the place of a call that has to wait, for at most `timeout`.
     package func place(at now: Double, timeout: Double) -> Place {
-        let isAffected = self.overload.map { $0.lasts(at: now) && timeout <= $0.timeout } ?? false
-        return Place(arrival: now, timeout: timeout, earlierTurns: self.turns, arrivedInOverload: isAffected)
+        Place(arrival: now, timeout: timeout, earlierTurns: self.turns)
     }
 
     /// Records that a call gets its turn while others remain. Returns `true` if the queue should now pass those to
@@ -52,24 +52,32 @@ package struct Backlog: Sendable {
     package mutating func served(_ place: Place, before others: Int, at now: Double) -> Bool {
         let pause = now - max(self.lastTurn, place.arrival)
         if pause > self.pause.length || self.pause.end <= place.arrival { self.pause = (pause, now) }
-        let (turns, time) = (self.turns - place.earlierTurns, now - place.arrival - self.pause.length)
-        (self.turns, self.lastTurn) = (self.turns + 1, now)
         if self.overload?.lasts(at: now) == false { self.overload = nil }
-        if turns >= Self.sample, time >= place.timeout / 4, Double(others) * time / Double(turns) > place.timeout {
+        if self.showsOverload(place, before: others, at: now) {
             // The calls of one kind have used different parts of their timeout before they arrive.
             let timeout = max(place.timeout * 1.25, self.overload?.timeout ?? 0)
             self.overload = Overload(timeout: timeout, start: self.overload?.start ?? now, lastSign: now)
         }
+        (self.turns, self.lastTurn) = (self.turns + 1, now)
         guard self.overload != nil, now >= self.nextSearch else { return false }
         self.nextSearch = now + Self.searchInterval(for: others)
         return true
     }
 
+    private func showsOverload(_ place: Place, before others: Int, at now: Double) -> Bool {
+        let (turns, wait) = (self.turns - place.earlierTurns, now - place.arrival)
+        guard turns >= Self.sample else { return false }
+        let pace = (wait - self.pause.length) / Double(turns)
+        // A call without enough time ends its turn at its deadline, so the turns become just as short as that time.
+        let isLate = place.timeout - wait < max(place.timeout / 16, 1.25 * self.width * pace)
+        return isLate && Double(others) * pace > 0.9 * wait
+    }
+
     /// Returns `true` if a waiting call has to fail now.
     package mutating func refuses(_ place: Place, at now: Double) -> Bool {
-        guard let overload, place.timeout <= overload.timeout else { return false }
-        // An earlier call keeps its place, unless it has hardly any time left to run.
-        guard now - place.arrival > place.timeout * (place.arrivedInOverload ? 1 / 32 : 15 / 16) else { return false }
+        guard let overload, place.timeout <= overload.timeout, now - place.arrival > place.timeout / 32 else {
+            return false
+        }
         self.overload?.lastSign = now
         return true
     }

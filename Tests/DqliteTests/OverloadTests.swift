@@ -16,12 +16,12 @@ struct OverloadTests {
 
     @Test func copiesShareTheCapacityAndTheExcessFailsEarly() async throws {
         try await self.withCrowd { crowd, _ in
-            // These calls arrive for 12 seconds, and the first 4 of them fill the queue.
-            let calls = try await crowd.run(0..<1800, interval: .seconds(1) / 150)
+            // The first third fills the queue. At 150 calls per second, each turn would meet a call of the same copy.
+            let calls = try await crowd.run(0..<1800, interval: .seconds(1) / 127)
             #expect(try await crowd.contradiction(of: calls) == nil)
             let late = calls[600...]
             let successes = late.filter { $0.error == nil }
-            #expect(successes.count > 8 * 50 * 7 / 10)
+            #expect(successes.count > late.count * 50 / 127 * 7 / 10)
             for copy in 0..<3 { #expect(successes.count { $0.number % 3 == copy } > successes.count / 5) }
             #expect(late.map(\.duration).sorted()[late.count * 9 / 10] < .milliseconds(500))
             let errors = late.compactMap(\.error)

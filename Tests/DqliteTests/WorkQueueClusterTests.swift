@@ -59,9 +59,11 @@ struct WorkQueueClusterTests {
             let (copy, writer) = (try cluster.database(1), try cluster.database(isEmpty ? 1 : 2))
             try await copy.post(isEmpty ? [] : ["a"])
             let (runs, report) = AsyncStream.makeStream(of: Void.self)
+            // The node does not check such a long query, so each change of its page makes the closure run.
+            let long = String(repeating: "x", count: 40_000)
             var counts = copy.observe { snapshot in
                 defer { report.yield() }
-                return try await snapshot.query("SELECT id FROM outbox WHERE text = 'a'").collect().count
+                return try await snapshot.query("SELECT id FROM outbox WHERE text IN ('a', \(long))").collect().count
             }.makeAsyncIterator()
             let first = try #require(try await counts.next())
             try await writer.post(["b"])

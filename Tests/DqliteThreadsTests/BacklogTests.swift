@@ -59,27 +59,31 @@ struct BacklogTests {
         let calls = Self.steady(load, seconds: 200, work: work, &random)
         let ends = Array(zip(calls, Self.run(calls, refuses: true)))
         let waits = ends.compactMap { call, end in end.turn.map { $0 - call.arrival } }.sorted()
-        #expect(Double(waits.count) * work / 200 > 0.9 && waits[waits.count / 2] < 0.5)
+        #expect(Double(waits.count) * work / 200 > 0.9)
+        // A slight overload needs most of the time to fill the queue.
+        #expect(waits[waits.count / (load < 1.5 ? 10 : 2)] < 0.5)
         let failures = ends.compactMap { if case .failed(let time) = $1 { time - $0.arrival } else { nil } }.sorted()
         #expect(failures[failures.count / 2] < 0.5)
         let turns = ends.compactMap(\.1.turn)
         #expect(turns == turns.sorted())
     }
 
-    /// Bursts and long transactions of all sizes meet a load below the capacity.
+    /// Bursts and long transactions of all sizes meet a load below the capacity. No call needs the last
+    /// sixteenth of its time.
     @Test func callsThatWouldAllSucceedStillDo() {
         var (random, compared) = (SeededRandom(seed: 2), 0)
         for round in 0..<300 {
             var calls = Self.steady(Double(1 + random.below(8)) / 10, seconds: 15, work: 0.01, &random)
             for _ in 0..<random.below(3) {
-                calls += Array(repeating: Call(arrival: Double(random.below(10)), work: 0.01), count: random.below(450))
+                let (work, total) = (random.pick([0.01, 0.01, 0.1, 0.2]), Double(random.below(45)) / 10)
+                calls += Array(repeating: Call(arrival: Double(random.below(10)), work: work), count: Int(total / work))
             }
             if random.once(in: 2) {
                 calls.append(Call(arrival: Double(random.below(10)), work: Double(random.below(5))))
             }
             calls.sort { $0.arrival < $1.arrival }
             let plain = Self.run(calls, refuses: false)
-            guard plain.allSatisfy({ $0.turn != nil }) else { continue }
+            guard zip(calls, plain).allSatisfy({ $1.turn ?? .infinity < $0.arrival + 4.68 }) else { continue }
             compared += 1
             #expect(Self.run(calls, refuses: true) == plain, "round \(round)")
         }

@@ -23,7 +23,7 @@ final class Turns: Sendable {
     private struct State {
         var taken = 0
         var waiting = CircularBuffer<Waiter>()
-        var backlog = Backlog()
+        var backlog: Backlog
         /// When the timer that all waiting calls share fires, or `nil` if it is not running.
         var timer: NIODeadline?
         var closeReason: DqliteError?
@@ -33,7 +33,7 @@ final class Turns: Sendable {
     private let reserve: Int
     private let eventLoop: any EventLoop
     private let timeout: DqliteError
-    private let state = Mutex(State())
+    private let state: Mutex<State>
 
     /// - Parameters:
     ///   - reserve: The number of further turns for shares that have none, so that other shares cannot keep them out.
@@ -42,6 +42,7 @@ final class Turns: Sendable {
         self.timeout = timeout
         (self.limit, self.reserve) = (limit, reserve)
         self.eventLoop = eventLoop
+        self.state = Mutex(State(backlog: Backlog(width: limit)))
     }
 
     static let defaultTimeout = DqliteError(

@@ -32,8 +32,8 @@ extension DqliteNodeConfiguration {
         let share = 1 - Double((id.rawValue &* 0x9e37_79b9_7f4a_7c15) >> 48) / Double(4 << 16)
         engine.checkpointPages = Int((Double(min(self.storage.checkpointPages, 1 << 40)) * share).rounded(.up))
         if self.storage.chosen.checkpointPages == nil {
-            // A restart redoes these pages, so a larger log does not raise their number.
-            engine.postponedPages = Int(Double(min(self.log.maximumLogSize, 1 << 30) / 4 / 4096) * share)
+            // A restart redoes 128 MiB of entries in about a second.
+            engine.postponedPages = Int(Double(min(self.log.maximumLogSize / 4, 128 << 20) / 4096) * share)
         }
         engine.checkpointIdleLimit = self.storage.checkpointIdleLimit * share
         return engine

@@ -353,7 +353,7 @@ public struct DqliteNodeConfiguration: Sendable {
         ///
         /// If you do not set it, it is 4096, but at most an eighth of ``hardMemoryLimit``, and one database at a time
         /// waits longer if its changes are scattered over its file: until its pages need three eighths of that limit,
-        /// or its entries a quarter of ``maximumLogSize``.
+        /// or its entries 128 MiB or a quarter of ``maximumLogSize``.
         public var checkpointPages: Int {
             get { self.chosen.checkpointPages ?? max(1, min(4096, self.hardMemoryLimit / 8 / 4096)) }
             set { self.chosen.checkpointPages = newValue }

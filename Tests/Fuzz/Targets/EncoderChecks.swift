@@ -6,7 +6,7 @@ import DqliteWire
 func compareEncoders(_ rows: RowsResponse) throws {
     // The row encoders do not write these fields.
     var rows = rows
-    (rows.declaredTypes, rows.end) = ([], nil)
+    (rows.declaredTypes, rows.end, rows.digest) = ([], nil, [])
     guard rows.columns.count > 0, rows.values.count % rows.columns.count == 0 else { return }
     if let bytes = try? rows.dqliteBytes() {
         guard encode(rows, with: DqliteRowsEncoder.self) == bytes else {
