@@ -4,7 +4,7 @@ import Synchronization
 
 /// Lets the three copies begin transactions at a fixed rate above their capacity, as the requests of a web server do.
 ///
-/// The capacity is the rate of 15 tasks that wait for each transaction. The figures are from the last two thirds of a run.
+/// The capacity is the rate of 15 tasks that wait for each transaction. Only the last two thirds of a run count.
 struct OverloadBenchmark {
     private enum Form: CaseIterable { case closure, batch }
 

@@ -13,7 +13,9 @@ static const uint32_t constants[64] = {
     0x748f82ee, 0x78a5636f, 0x84c87814, 0x8cc70208, 0x90befffa, 0xa4506ceb, 0xbef9a3f7, 0xc67178f2,
 };
 
-static inline uint32_t rotate(uint32_t word, int count) { return word >> count | word << (32 - count); }
+static inline uint32_t rotate(uint32_t word, int count) {
+    return word >> count | word << (32 - count);
+}
 
 static void compress(uint32_t state[8], const uint8_t *block) {
     uint32_t words[64];

@@ -24,7 +24,8 @@ struct PostponedCheckpointTests {
             try writer.exec(
                 """
                 CREATE TABLE t (id INTEGER PRIMARY KEY, n, padding);
-                WITH n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 200) INSERT INTO t SELECT i, 0, zeroblob(3000) FROM n
+                WITH n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 200)
+                INSERT INTO t SELECT i, 0, zeroblob(3000) FROM n
                 """)
         }
         for round in 1...1000 as ClosedRange<Int64> {

@@ -1,6 +1,8 @@
+import CoreMetrics
 import Crowd
 import Dqlite
 import DqliteTesting
+import MetricsTestKit
 import Testing
 
 /// More writes than a database can run (rule 68). Each holds the lock for 20 ms, and has a timeout of 2 seconds.
@@ -27,6 +29,21 @@ struct OverloadTests {
             let errors = late.compactMap(\.error)
             #expect(errors.count { $0.isOverload && $0.isBusy && $0.canBeRetried } > errors.count * 95 / 100)
             #expect(errors.last?.description.contains("overloaded") == true)
+        }
+    }
+
+    @Test func metricCountsTheRefusals() async throws {
+        let metrics = TestMetrics()
+        try await withMetricsFactory(metrics) {
+            try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, client in
+                try await client.execute(Crowd.schema)
+                let refused = try await Crowd([client]).run(0..<600, interval: .milliseconds(7)).count {
+                    $0.error?.isOverload == true
+                }
+                let dimensions = [("operation", "transaction"), ("error", "overload")]
+                let counter = try metrics.expectCounter("dqlite_client_calls_failed", dimensions)
+                #expect(refused > 100 && counter.totalValue == refused)
+            }
         }
     }
 

@@ -49,7 +49,10 @@ struct ResultCheckTests {
         let counts = try await self.observe(
             "SELECT n FROM t WHERE id = 1",
             after:
-                "CREATE TABLE t AS WITH n (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n LIMIT 20) SELECT id, 0 n FROM n",
+                """
+                CREATE TABLE t AS WITH n (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n LIMIT 20)
+                SELECT id, 0 AS n FROM n
+                """,
             during: ids.map { "UPDATE t SET n = n + 1 WHERE id = \($0)" })
         #expect(counts.results == 1 + ids.count { $0 == 1 } && counts.results > 3)
         #expect(counts.runs <= 2 * counts.results)

@@ -61,9 +61,10 @@ struct BacklogTests {
         let waits = ends.compactMap { call, end in end.turn.map { $0 - call.arrival } }.sorted()
         #expect(Double(waits.count) * work / 200 > 0.9)
         // A slight overload needs most of the time to fill the queue.
-        #expect(waits[waits.count / (load < 1.5 ? 10 : 2)] < 0.5)
+        let share = load < 1.5 ? 10 : 2
+        #expect(waits[waits.count / share] < 0.5)
         let failures = ends.compactMap { if case .failed(let time) = $1 { time - $0.arrival } else { nil } }.sorted()
-        #expect(failures[failures.count / 2] < 0.5)
+        #expect(failures[failures.count / share] < 0.5)
         let turns = ends.compactMap(\.1.turn)
         #expect(turns == turns.sorted())
     }

@@ -74,6 +74,20 @@ struct GeneratedTypeTests {
         }
     }
 
+    @Test func optimisticTransactionsUseTheSameForms() async throws {
+        try await self.withDatabase { database in
+            for expected in [nil, Self.time(5)] {
+                let ((seen, times), results) = try await database.withOptimisticTransaction { snapshot, writes in
+                    let seen = try await snapshot.sampleTime(id: Self.id) ?? nil
+                    if seen == nil { writes.addSamples([(id: Self.id, seconds: Self.time(5))]) }
+                    return (seen, writes.sampleTimes())
+                }
+                let stored = try results[times]
+                #expect(seen == expected && stored == [Self.time(5)])
+            }
+        }
+    }
+
     @Test func valuesAreStoredInTheirForms() async throws {
         try await self.withDatabase { database in
             let row = Self.sample

@@ -16,7 +16,7 @@ extension DqliteQueryable {
     /// The closure cannot read its own writes, so a query after the first write fails.
     ///
     /// - Parameters:
-    ///   - options: Overrides for the call. The timeout applies to each query, to the batch, and to a run with the lock.
+    ///   - options: Overrides for the call. The timeout applies to each query, the batch, and a run with the lock.
     ///   - file: The file of the call, which errors name.
     ///   - line: The line of the call, which errors name.
     ///   - body: Runs queries on its first parameter, and then adds statements to its second.
