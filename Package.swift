@@ -74,6 +74,9 @@ let package = Package(
         // The tokens of SQL, for the client, the node, the shell, and the generator of queries.
         .target(name: "DqliteSQL", swiftSettings: settings),
 
+        // Files and directories, for all other modules.
+        .target(name: "DqliteFiles", swiftSettings: settings),
+
         // Types that the client and the node share.
         .target(name: "DqliteMembership", swiftSettings: settings),
 
@@ -86,7 +89,7 @@ let package = Package(
         .target(
             name: "DqliteTransport",
             dependencies: [
-                "DqliteMembership", "DqliteThreads", .product(name: "NIOCore", package: "swift-nio"),
+                "DqliteFiles", "DqliteMembership", "DqliteThreads", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio", condition: withTLS),
                 .product(name: "NIOSSL", package: "swift-nio-ssl", condition: withTLS),
@@ -97,7 +100,7 @@ let package = Package(
         .target(
             name: "DqliteCertificates",
             dependencies: [
-                "DqliteMembership", "DqliteTransport",
+                "DqliteFiles", "DqliteMembership", "DqliteTransport",
                 .product(name: "Crypto", package: "swift-crypto", condition: withTLS),
                 .product(name: "SwiftASN1", package: "swift-asn1", condition: withTLS),
                 .product(name: "X509", package: "swift-certificates", condition: withTLS),
@@ -110,10 +113,10 @@ let package = Package(
         .target(name: "CChecksum"),
         .target(
             name: "DqliteLog",
-            dependencies: ["CChecksum", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
+            dependencies: ["CChecksum", "DqliteFiles", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
             swiftSettings: settings),
         .executableTarget(
-            name: "log-benchmark", dependencies: ["DqliteLog", "DqliteRaft", "DqliteThreads"],
+            name: "log-benchmark", dependencies: ["DqliteFiles", "DqliteLog", "DqliteRaft", "DqliteThreads"],
             path: "Benchmarks/LogBenchmark", swiftSettings: settings),
 
         // Node.
@@ -123,14 +126,16 @@ let package = Package(
         .target(
             name: "DqliteEngine",
             dependencies: [
-                "CChecksum", "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteSQL",
+                "CChecksum", "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteFiles", "DqliteProtocol", "DqliteRaft",
+                "DqliteSQL",
                 "DqliteThreads", "DqliteWire",
             ],
             swiftSettings: settings),
         .target(
             name: "DqliteNode",
             dependencies: [
-                "CChecksum", "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteLogging", "DqliteMembership",
+                "CChecksum", "DqliteEngine", "DqliteFiles", "DqliteFraming", "DqliteLog", "DqliteLogging",
+                "DqliteMembership",
                 "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteTransport", "DqliteValues", "DqliteWire",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "AsyncHTTPClient", package: "async-http-client", condition: withS3),
@@ -146,7 +151,8 @@ let package = Package(
         .executableTarget(
             name: "DqliteCommand",
             dependencies: [
-                "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode", "DqliteSQL", "DqliteTransport",
+                "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteFiles", "DqliteNode", "DqliteSQL",
+                "DqliteTransport",
                 "QueryGeneration",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
@@ -188,7 +194,8 @@ let package = Package(
         .target(
             name: "DqliteClient",
             dependencies: [
-                "DqliteFraming", "DqliteLogging", "DqliteMembership", "DqliteProtocol", "DqliteSQL", "DqliteThreads",
+                "DqliteFiles", "DqliteFraming", "DqliteLogging", "DqliteMembership", "DqliteProtocol", "DqliteSQL",
+                "DqliteThreads",
                 "DqliteTransport", "DqliteValues", "DqliteWire",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Logging", package: "swift-log"),
@@ -421,13 +428,15 @@ let package = Package(
         .target(name: "TestTraits", path: "Tests/TestTraits", swiftSettings: settings),
         // A simulated disk for logs, which can lose and tear writes.
         .target(
-            name: "LogSimulation", dependencies: ["DqliteLog", "DqliteProtocol", "DqliteWire", "TestSupport"],
+            name: "LogSimulation",
+            dependencies: ["DqliteFiles", "DqliteLog", "DqliteProtocol", "DqliteWire", "TestSupport"],
             path: "Tests/Harnesses/Events/Log", swiftSettings: settings),
         // Simulated clusters in one process and in simulated time.
         .target(
             name: "DqliteSimulation",
             dependencies: [
-                "CReplicaPager", "DqliteEngine", "DqliteLog", "DqliteNode", "DqliteProtocol", "DqliteRaft",
+                "CReplicaPager", "DqliteEngine", "DqliteFiles", "DqliteLog", "DqliteNode", "DqliteProtocol",
+                "DqliteRaft",
                 "DqliteThreads", "DqliteWire", "LogSimulation", "TestSupport", "TortureChecks",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -447,19 +456,22 @@ let package = Package(
         .testTarget(
             name: "DqliteSQLTests", dependencies: ["CSQLite", "DqliteSQL", "TestSupport"], exclude: ["statements.txt"],
             swiftSettings: settings),
+        .testTarget(name: "DqliteFilesTests", dependencies: ["DqliteFiles", "TestSupport"], swiftSettings: settings),
         .testTarget(
             name: "DqliteThreadsTests", dependencies: ["DqliteThreads", "TestSupport"], swiftSettings: settings),
         .testTarget(
             name: "DqliteLogTests",
             dependencies: [
-                "DqliteLog", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire", "LogSimulation",
+                "DqliteFiles", "DqliteLog", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire",
+                "LogSimulation",
                 "TestSupport",
             ],
             exclude: ["Golden"], swiftSettings: settings),
         .testTarget(
             name: "DqliteEngineTests",
             dependencies: [
-                "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteEngine", "DqliteProtocol", "DqliteRaft",
+                "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteEngine", "DqliteFiles", "DqliteProtocol",
+                "DqliteRaft",
                 "DqliteThreads", "DqliteWire",
                 "TestSupport",
             ],
@@ -493,7 +505,7 @@ let package = Package(
             name: "DqliteNodeTests",
             dependencies: [
                 "CReplicaPager", "CSQLite", "Dqlite", "DqliteCertificates", "DqliteClient", "DqliteEngine",
-                "DqliteFraming", "DqliteLog",
+                "DqliteFiles", "DqliteFraming", "DqliteLog",
                 "DqliteNode", "DqliteProtocol", "DqliteRaft", "DqliteTesting", "DqliteThreads", "DqliteTransport",
                 "DqliteWire", "LogSimulation", "NodeProcess", "TestSupport",
                 .product(name: "Crypto", package: "swift-crypto", condition: withTLS),

@@ -2,6 +2,7 @@
 //
 //     log-benchmark [DIRECTORY [SECONDS]]    measures on the disk of DIRECTORY, 2 seconds for each result by default
 //     log-benchmark append DIRECTORY         appends until it is killed, and prints each durable index; for crash tests
+import DqliteFiles
 import DqliteLog
 import DqliteRaft
 import DqliteThreads
@@ -67,31 +68,31 @@ final class CountingDirectory: LogFileSystem {
         let file: any LogFile
         let owner: CountingDirectory
         var size: Int { self.file.size }
-        func read(into memory: UnsafeMutableRawBufferPointer, at offset: Int) throws(LogFileError) {
+        func read(into memory: UnsafeMutableRawBufferPointer, at offset: Int) throws(FileError) {
             try self.file.read(into: memory, at: offset)
         }
-        func write(_ buffers: [UnsafeRawBufferPointer], at offset: Int) throws(LogFileError) {
+        func write(_ buffers: [UnsafeRawBufferPointer], at offset: Int) throws(FileError) {
             try self.file.write(buffers, at: offset)
         }
-        func sync() throws(LogFileError) {
+        func sync() throws(FileError) {
             self.owner.syncs.add(1, ordering: .relaxed)
             try self.file.sync()
         }
     }
 
-    func names() throws(LogFileError) -> [String] { try self.directory.names() }
-    func create(_ name: String, size: Int) throws(LogFileError) -> any LogFile {
+    func names() throws(FileError) -> [String] { try self.directory.names() }
+    func create(_ name: String, size: Int) throws(FileError) -> any LogFile {
         File(file: try self.directory.create(name, size: size), owner: self)
     }
-    func open(_ name: String) throws(LogFileError) -> any LogFile {
+    func open(_ name: String) throws(FileError) -> any LogFile {
         File(file: try self.directory.open(name), owner: self)
     }
-    func rename(_ name: String, to newName: String) throws(LogFileError) {
+    func rename(_ name: String, to newName: String) throws(FileError) {
         try self.directory.rename(name, to: newName)
     }
-    func remove(_ name: String) throws(LogFileError) { try self.directory.remove(name) }
-    func retire(_ name: String) throws(LogFileError) { try self.directory.retire(name) }
-    func sync() throws(LogFileError) { try self.directory.sync() }
+    func remove(_ name: String) throws(FileError) { try self.directory.remove(name) }
+    func retire(_ name: String) throws(FileError) { try self.directory.retire(name) }
+    func sync() throws(FileError) { try self.directory.sync() }
 }
 
 func median(_ values: [Double]) -> Int { values.isEmpty ? 0 : Int(values.sorted()[values.count / 2]) }

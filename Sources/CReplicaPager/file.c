@@ -53,7 +53,9 @@ static int system_ftruncate(void *context, int fd, off_t size) {
 static int system_fdatasync(void *context, int fd) {
     (void)context;
 #ifdef __APPLE__
-    return fcntl(fd, F_FULLFSYNC);
+    // Some file systems, such as SMB, have only fsync.
+    int result = fcntl(fd, F_FULLFSYNC);
+    return result != 0 && (errno == ENOTSUP || errno == ENOTTY || errno == EINVAL) ? fsync(fd) : result;
 #else
     return fdatasync(fd);
 #endif
@@ -62,6 +64,10 @@ static int system_fdatasync(void *context, int fd) {
 static int system_fsync(void *context, int fd) {
     (void)context;
     return fsync(fd);
+}
+
+rp_file_calls rp_system_calls(void) {
+    return (rp_file_calls){NULL, system_pwrite, system_ftruncate, system_fdatasync, system_fsync};
 }
 
 static _Thread_local bool disk_was_full;
@@ -167,8 +173,7 @@ static int open_file(rp_file *file, int flags) {
 int rp_file_open(rp_file *file, const char *path, const rp_file_calls *calls) {
     atomic_init(&file->fd, -1);
     atomic_init(&file->prompt_reads, RP_PROMPT_READS_WITH_FLAG);
-    const rp_file_calls system = {NULL, system_pwrite, system_ftruncate, system_fdatasync, system_fsync};
-    file->calls = calls != NULL ? *calls : system;
+    file->calls = calls != NULL ? *calls : rp_system_calls();
     file->is_directory_synced = false;
     file->path = strdup(path);
     if (file->path == NULL) return SQLITE_NOMEM;

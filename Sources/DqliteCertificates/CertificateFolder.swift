@@ -1,4 +1,5 @@
 #if TLS
+    import DqliteFiles
     import DqliteTransport
     import SwiftASN1
     import X509
@@ -7,14 +8,6 @@
         import FoundationEssentials
     #else
         import Foundation
-    #endif
-
-    #if canImport(Glibc)
-        import Glibc
-    #elseif canImport(Musl)
-        import Musl
-    #else
-        import Darwin
     #endif
 
     /// A directory with an authority, and with the certificates that it has issued.
@@ -50,7 +43,7 @@
                         "\(self.path) contains no authority, so there is nothing to renew; check the path, or omit "
                             + "--renew to create one")
                 }
-                guard mkdir(self.path, 0o700) == 0 || errno == EEXIST else { throw Self.failure("create", self.path) }
+                do { try Files.ensureDirectory(self.path) } catch { throw CertificateRefusal("\(error)") }
                 try self.save(try Authority(), besides: [])
             }
             let authority = try self.authorities().current
@@ -128,7 +121,7 @@
         }
 
         private func issued(by authorities: [Certificate]) throws -> [(file: String, certificate: Certificate)] {
-            try FileManager.default.contentsOfDirectory(atPath: self.path).sorted().compactMap { file in
+            try Files.names(in: self.path).sorted().compactMap { file in
                 guard file.hasSuffix(".crt"), let certificate = try? self.certificates(in: file).first,
                     certificate.issuer != certificate.subject,
                     authorities.contains(where: {
@@ -139,7 +132,7 @@
             }
         }
 
-        private func has(_ file: String) -> Bool { SmallFile.exists(self.path + "/" + file) }
+        private func has(_ file: String) -> Bool { Files.isReachable(self.path + "/" + file) }
 
         private func blocks(in file: String) throws(CertificateRefusal) -> [PEMBlock] {
             do { return PEMBlock.all(in: try SmallFile.read(self.path + "/" + file, limit: 1 << 20)) ?? [] } catch {
@@ -158,19 +151,13 @@
 
         /// Replaces a file in one step. A secret one is never readable by others, not even for a moment.
         private func write(_ text: String, to file: String, isSecret: Bool = false) throws(CertificateRefusal) {
-            let (target, temporary) = ("\(self.path)/\(file)", "\(self.path)/.\(file).\(getpid())")
-            let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, isSecret ? 0o600 : 0o644)
-            guard descriptor >= 0, let stream = fdopen(descriptor, "w") else { throw Self.failure("write", target) }
-            defer {
-                fclose(stream)
-                unlink(temporary)
+            let (target, temporary) = ("\(self.path)/\(file)", "\(self.path)/.\(file).\(UInt32.random(in: 0 ... .max))")
+            do {
+                try Files.replace(
+                    target, with: Array(text.utf8), through: temporary, permissions: isSecret ? 0o600 : 0o644)
+            } catch {
+                throw CertificateRefusal("cannot write \(target): \(error.reason)")
             }
-            guard fputs(text, stream) >= 0, fflush(stream) == 0, fsync(descriptor) == 0, rename(temporary, target) == 0
-            else { throw Self.failure("write", target) }
-        }
-
-        private static func failure(_ verb: String, _ path: String) -> CertificateRefusal {
-            CertificateRefusal("cannot \(verb) \(path): \(String(cString: strerror(errno)))")
         }
     }
 #endif

@@ -1,5 +1,6 @@
 import ArgumentParser
 import DqliteClient
+import DqliteFiles
 import DqliteNode
 import DqliteTransport
 import Logging
@@ -98,8 +99,7 @@ struct ImportCommand: AsyncParsableCommand {
 
     /// Names the command that loads the file, if it is CSV or SQL.
     private func advice(forText file: String, in name: String) -> String? {
-        var status = stat()
-        guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
+        guard (try? FileStatus(of: file))?.kind == .regular,
             let start = try? SmallFile.read(file, limit: 512), !start.isEmpty
         else { return nil }
         var decoder = TextDecoder(start: start, encoding: nil)

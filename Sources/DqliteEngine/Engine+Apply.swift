@@ -1,5 +1,5 @@
 internal import DqliteProtocol
-public import DqliteRaft
+package import DqliteRaft
 internal import Synchronization
 
 /// Applies committed entries. All nodes apply the same ones, so an entry that fails must not stop the node.
@@ -9,12 +9,12 @@ extension Engine {
     ///
     /// - Throws: An error if this version does not support the entry or cannot apply it. After an error, apply no later
     ///   entry.
-    public func apply(_ command: [UInt8], at index: LogIndex) throws(EngineError) {
+    package func apply(_ command: [UInt8], at index: LogIndex) throws(EngineError) {
         try self.apply(Entry(index: index, term: .zero, kind: .command, data: command))
     }
 
     /// Applies a committed entry of any kind. Only commands change databases.
-    public func apply(_ entry: Entry) throws(EngineError) {
+    package func apply(_ entry: Entry) throws(EngineError) {
         while let obstacle = try self.attempt(entry) {
             guard obstacle.database != nil, self.state.withLock({ $0.closeReason == nil }) else { throw obstacle.error }
             obstacle.wait()

@@ -1,4 +1,4 @@
-public import DqliteRaft
+package import DqliteRaft
 internal import DqliteThreads
 internal import Synchronization
 
@@ -6,7 +6,7 @@ internal import Synchronization
 extension Engine {
     /// Lets sessions write, because this node is the leader. Call this after the first entry of `term` is committed and
     /// applied.
-    public func lead(in term: Term) {
+    package func lead(in term: Term) {
         // Do this first, so that no write of an earlier term runs on an overlay of this one.
         self.parts.writeSessions.withLock { $0 = WriteSessions(term: term, count: self.configuration.sessionsPerTerm) }
         let databases = self.state.withLock { state in
@@ -23,7 +23,7 @@ extension Engine {
 
     /// Discards open transactions and everything that was not proposed. Call this when the node loses leadership,
     /// before applying any entry from another leader.
-    public func stepDown() {
+    package func stepDown() {
         self.parts.writeSessions.withLock { $0 = WriteSessions() }
         let databases = self.state.withLock { state in
             state.term = nil
@@ -38,7 +38,7 @@ extension Engine {
     /// ``stepDown()``, or ``resumeWrites()`` if it failed. Do not call this on a thread of the engine.
     ///
     /// - Returns: `true` if all writes finished in time.
-    public func pause(atMost limit: Duration) -> Bool {
+    package func pause(atMost limit: Duration) -> Bool {
         let start = Instant.now
         for database in self.openDatabases { database.pause() }
         _ = self.wait(until: start + limit / 4) { !$0.hasOpenTransaction }
@@ -74,7 +74,7 @@ extension Engine {
     var openDatabases: [Database] { self.state.withLock { $0.databasesByName } }
 
     /// Admits transactions again.
-    public func resumeWrites() { for database in self.openDatabases { database.resumeWrites() } }
+    package func resumeWrites() { for database in self.openDatabases { database.resumeWrites() } }
 }
 
 extension Engine.State {

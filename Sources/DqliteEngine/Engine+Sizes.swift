@@ -1,4 +1,5 @@
 internal import CReplicaPager
+internal import DqliteFiles
 package import DqliteProtocol
 internal import DqliteRaft
 internal import Synchronization
@@ -12,7 +13,7 @@ extension Engine {
     package func databaseReports(countsFreePages: Bool) throws(EngineError) -> [DatabaseReport] {
         try self.databaseNames().map { name in
             let path = "\(self.directory)/\(name)"
-            var report = DatabaseReport(name: name, fileSize: UInt64(PlainDatabase.size(ofFile: path) ?? 0))
+            var report = DatabaseReport(name: name, fileSize: UInt64(Files.size(of: path) ?? 0))
             report.definitions = self.definitionRecord(of: name).list
             let open = self.state.withLock { $0.databases[DatabaseKey(name)] }
             let pager = open?.isRestoring == false ? open?.database.pager : nil

@@ -1,6 +1,7 @@
 internal import CReplicaPager
-public import DqliteProtocol
-public import DqliteRaft
+internal import DqliteFiles
+package import DqliteProtocol
+package import DqliteRaft
 internal import DqliteThreads
 internal import Synchronization
 
@@ -21,7 +22,7 @@ internal import Synchronization
 /// The engine runs SQL on its own threads, except for brief statements if
 /// ``EngineConfiguration/runsShortReadsOnCaller`` is set. It does not change global SQLite state (no `sqlite3_config`)
 /// unless you call ``limitMemory(to:)``, so the application may use SQLite too.
-public final class Engine: Sendable {
+package final class Engine: Sendable {
     struct OpenDatabase {
         let database: Database
         /// The number of sessions and copies that use the database.
@@ -80,7 +81,7 @@ public final class Engine: Sendable {
     let state: Mutex<State>
     /// The index of the newest entry that an interrupted checkpoint may have partially written to a file, or zero if
     /// there is none. ``finishRecovery()`` throws unless all entries up to this one have been applied.
-    public let recoveryTarget: LogIndex
+    package let recoveryTarget: LogIndex
 
     /// Creates an engine that does not accept sessions yet.
     ///
@@ -96,7 +97,7 @@ public final class Engine: Sendable {
     ///   - events: Receives events for operators, on any thread. It must not block.
     /// - Throws: An error if the directory cannot be created or written to, or if SQLite is too old, not thread-safe,
     ///   or fails the self-test. SQLITE_CORRUPT (11) if a database file is damaged and no other node has a copy.
-    public init(
+    package init(
         configuration: EngineConfiguration, replicator: any Replicator,
         checkpoints: [DatabaseKey: CheckpointProgress] = [:],
         events: @escaping @Sendable (EngineEvent) -> Void = { _ in }
@@ -159,7 +160,7 @@ public final class Engine: Sendable {
     // MARK: Raft
 
     /// Skips a committed entry that is not a command. All entries before it must have been applied.
-    public func skip(_ index: LogIndex) {
+    package func skip(_ index: LogIndex) {
         self.parts.receipts.begin(after: index)
         self.state.withLock { $0.appliedIndex = max($0.appliedIndex, index) }
     }
@@ -168,7 +169,7 @@ public final class Engine: Sendable {
     ///
     /// - Throws: An error if a file may contain some pages of an entry that was not applied. Such a file cannot be
     ///   used.
-    public func finishRecovery() throws(EngineError) {
+    package func finishRecovery() throws(EngineError) {
         let damage = self.damage
         let unfinished = self.state.withLock { state -> (DatabaseKey, CheckpointProgress)? in
             for (name, position) in state.checkpoints where position.intent > position.done && damage[name] == nil {
@@ -191,7 +192,7 @@ public final class Engine: Sendable {
     package var hasRecovered: Bool { self.state.withLock { !$0.isRecovering } }
 
     /// Calls ``finishRecovery()`` unless it was called before.
-    public func finishRecoveryOnce() throws(EngineError) {
+    package func finishRecoveryOnce() throws(EngineError) {
         if !self.hasRecovered { try self.finishRecovery() }
     }
 
@@ -246,9 +247,9 @@ public final class Engine: Sendable {
             let problem = "the file \(self.directory)/\(key) is damaged or outdated, and the log cannot restore it"
             throw self.parts.damaged.record(key, problem)
         }
-        var status = stat()
-        let exists = lstat("\(self.directory)/\(name)", &status) == 0
-        if exists, status.st_mode & S_IFMT == S_IFLNK {
+        let kind = try? FileStatus(of: "\(self.directory)/\(name)", followsLink: false).kind
+        let exists = kind != nil
+        if kind == .symbolicLink {
             throw EngineError(
                 code: FailureCode.cannotOpenSymbolicLink,
                 message: "the database \"\(name)\" is a symbolic link; databases must be regular files")
@@ -319,9 +320,9 @@ public final class Engine: Sendable {
         let database = open.database
         // The thread that has applied the deletion may still be using the database, and does not call this method.
         guard Self.closeIfComplete(key, &state) else { return database.retryRemoval() }
-        unlink(database.path)
+        try? Files.remove(database.path)
         self.parts.changes?.forget(key)
-        if let path = database.checksumPath { unlink(path) }
+        if let path = database.checksumPath { try? Files.remove(path) }
         self.parts.replicator.removed(database.name)
     }
 
@@ -354,7 +355,7 @@ public final class Engine: Sendable {
     ///     `connection` is `nil`, the session has its own share.
     /// - Throws: SQLITE_CANTOPEN (14) if the name is invalid, or if the database does not exist and the mode is `ro` or
     ///   `rw`; SQLITE_FULL (13) if too many databases are open.
-    public func openSession(
+    package func openSession(
         database text: String, encoding: WireEncoding, isStateless: Bool, connection: ObjectIdentifier? = nil
     ) throws(EngineError) -> EngineSession {
         let name = try DatabaseName(text)
@@ -439,7 +440,7 @@ public final class Engine: Sendable {
     /// thread of the engine.
     ///
     /// - Parameter reason: The reason in the errors of interrupted requests.
-    public func close(because reason: String = "the node is shutting down") {
+    package func close(because reason: String = "the node is shutting down") {
         let end = Instant.now + self.configuration.closeTimeout
         let (sessions, wasClosed) = self.state.withLock { state in
             let wasClosed = state.closeReason != nil

@@ -1,126 +1,127 @@
 package import CReplicaPager
+internal import DqliteFiles
 package import DqliteRaft
 
 /// The directory, limits, and options of an ``Engine``.
-public struct EngineConfiguration: Sendable {
+package struct EngineConfiguration: Sendable {
     /// The directory that contains the database files. The engine creates the directory if it is missing, but not its
     /// parent.
-    public var directory: String
+    package var directory: String
     /// Whether short reads, and brief inserts in open transactions, run on the thread that requests them; see
     /// ``EngineSession/run(_:revision:request:sizeLimit:isCurrent:write:)``. Such reads take at most a few hundred
     /// microseconds and do not wait for the disk. An insert can wait for pages that are not in memory.
-    public var runsShortReadsOnCaller = false
+    package var runsShortReadsOnCaller = false
     /// Returns whether the calling thread may run SQL at this moment, if ``runsShortReadsOnCaller`` is set.
-    public var callerMayRunSQL: @Sendable () -> Bool = { true }
+    package var callerMayRunSQL: @Sendable () -> Bool = { true }
     /// The maximum number of batches that a database has in flight. A value above 1 helps if replication takes
     /// milliseconds.
-    public var batchesInFlight = 1
+    package var batchesInFlight = 1
     /// The maximum total size of the pages that a transaction changes, in bytes. A larger transaction fails with
     /// SQLITE_FULL (13). Writers also wait while this many bytes are waiting to be replicated.
-    public var maximumTransactionSize = 64 << 20
+    package var maximumTransactionSize = 64 << 20
     /// The number of committed page images, of 4 KiB each, that a database file may lack before a checkpoint starts.
-    public var checkpointPages = 4096
+    package var checkpointPages = 4096
     /// The number of images up to which a database with scattered changes may postpone its checkpoint, while it keeps
     /// only the newest image of each page. Zero means that none does.
     package var postponedPages = 0
     /// The time after which committed pages are copied into the file even if there are only a few. Otherwise, an idle
     /// database would prevent the log from removing old entries.
-    public var checkpointIdleLimit: Duration = .seconds(30)
+    package var checkpointIdleLimit: Duration = .seconds(30)
     /// The size of a database's pages in memory, in bytes, above which the engine frees pages that are also in the
     /// file, even if snapshots need them. Readers then read these pages from the file.
-    public var softMemoryLimit = 48 << 20
+    package var softMemoryLimit = 48 << 20
     /// The size of a database's pages in memory, in bytes, above which writers wait while pages are copied into the
     /// file. If a checkpoint makes no progress, the engine closes the oldest snapshot, and its reader fails with
     /// SQLITE_ABORT_ROLLBACK (516).
-    public var hardMemoryLimit = 256 << 20
+    package var hardMemoryLimit = 256 << 20
     /// The number of write connections of a database above which the engine closes those of idle sessions, starting
     /// with the session that has been idle the longest.
-    public var maximumIdleWriters = 256
+    package var maximumIdleWriters = 256
     /// The memory of a database's write connections, in bytes, above which the engine closes those of idle sessions.
     /// Each connection has its own copy of the schema. Up to 32 connections without a session, which wait for the next
     /// one for 30 to 60 seconds, may use half as much in addition.
-    public var maximumIdleWriterMemory = 128 << 20
+    package var maximumIdleWriterMemory = 128 << 20
     /// The maximum number of idle read connections of a database, which its sessions share. Connections that stay idle
     /// for 30 to 60 seconds are closed, even if there are only a few.
-    public var maximumIdleReaders = 32
+    package var maximumIdleReaders = 32
     /// The maximum size of the rows of a writing statement in autocommit mode, in bytes. They are held in memory until
     /// the statement is committed.
-    public var maximumHeldResult = 16 << 20
+    package var maximumHeldResult = 16 << 20
     /// Whether all requests in the dqlite encoding accept early responses (rule 6).
     package var respondsEarly = false
     /// How long a writer waits for the write lock before it fails with SQLITE_BUSY (5). A session can change this with
     /// `PRAGMA busy_timeout`.
-    public var writeTimeout: Duration = .seconds(5)
+    package var writeTimeout: Duration = .seconds(5)
     /// The maximum number of threads for short reads. A connection can use at most half of them, and the connections to
     /// a database can use three quarters. Some additional threads compile writes, and each database has one that runs
     /// them. Threads start when needed and end when idle.
-    public var maximumThreads: Int = 64
+    package var maximumThreads: Int = 64
     /// How long a read may use one of these threads. Longer reads get additional threads and take turns, so that at
     /// most two per CPU run at the same time. Each connection can have one such read, and all connections together can
     /// have at least four times ``maximumThreads``. Further ones use the threads for short reads.
-    public var maximumShortRead: Duration = .milliseconds(10)
+    package var maximumShortRead: Duration = .milliseconds(10)
     /// The total time that the running requests of a connection may use the threads for short reads while another
     /// connection waits for one and uses none, such as 60 seconds of a single request or 2 seconds of 30 requests.
     /// After this time, the oldest request fails with SQLITE_INTERRUPT (9). Requests that only compile a statement have
     /// 5% of this time.
-    public var maximumThreadTime: Duration = .seconds(60)
+    package var maximumThreadTime: Duration = .seconds(60)
     /// The maximum number of requests that wait for a thread. Further requests fail with SQLITE_BUSY (5).
-    public var maximumWaitingRequests: Int = 65_536
+    package var maximumWaitingRequests: Int = 65_536
     /// The time after which an idle thread ends.
-    public var threadIdleLimit: Duration = .seconds(10)
+    package var threadIdleLimit: Duration = .seconds(10)
     /// The maximum number of databases. The same limit applies to the number of databases that sessions have open,
     /// which includes databases that do not exist yet.
-    public var maximumDatabases: Int = 1024
+    package var maximumDatabases: Int = 1024
     /// The number of open databases above which the engine closes the files of those that no session uses.
-    public var maximumIdleDatabases: Int = 128
+    package var maximumIdleDatabases: Int = 128
     /// The maximum number of prepared statements of a session.
-    public var maximumStatementsPerSession: Int = 4096
+    package var maximumStatementsPerSession: Int = 4096
     /// The maximum total size of the SQL of a session's prepared statements, in bytes.
-    public var maximumStatementBytesPerSession: Int = 16 << 20
+    package var maximumStatementBytesPerSession: Int = 16 << 20
     /// The maximum total size of the SQL of prepared statements and of the rows in ``maximumHeldResult``, in bytes, for
     /// all sessions together. Above this limit, each session can still use 16 KiB.
-    public var maximumSessionMemory: Int = 512 << 20
+    package var maximumSessionMemory: Int = 512 << 20
     /// The maximum size of the SQL of a request, in bytes.
-    public var maximumSQLSize: Int = 16 << 20
+    package var maximumSQLSize: Int = 16 << 20
     /// The maximum size of a value or a row, in bytes. Larger ones fail with SQLITE_TOOBIG (18).
     ///
     /// This also limits the memory and time that one function call can take, because SQLite checks for interrupts and
     /// timeouts only between the instructions of its virtual machine, and a function call is one instruction. LIKE and
     /// GLOB take time proportional to the product of the sizes of their arguments, so a pattern may have at most 1000
     /// bytes. After a call of ``Engine/limitMemory(to:)``, the limit is lower for statements with values above 1 MiB.
-    public var maximumValueSize: Int = 64 << 20
+    package var maximumValueSize: Int = 64 << 20
     /// The maximum size of the memory that SQLite may allocate to compile or run a statement, in bytes. A statement
     /// that needs more fails with SQLITE_NOMEM (7). This limit and the next one require ``Engine/limitMemory(to:)``.
-    public var maximumStatementMemory: Int = 256 << 20
+    package var maximumStatementMemory: Int = 256 << 20
     /// The maximum size of the memory that SQLite may allocate for a connection, with its schema, its caches, and its
     /// compiled statements, in bytes.
-    public var maximumConnectionMemory: Int = 512 << 20
+    package var maximumConnectionMemory: Int = 512 << 20
     /// The maximum total size of SQLite's temporary files, in bytes. SQLite uses them to sort rows, for indexes that it
     /// creates for a statement, and for TEMP tables. A statement that needs more fails with SQLITE_FULL (13).
-    public var maximumTemporarySize: Int = 4 << 30
+    package var maximumTemporarySize: Int = 4 << 30
     /// The number of compiled statements that a session's write connection caches by their SQL. A read connection,
     /// which sessions share, has one cache for the SQL of requests and one for prepared statements. Each of them holds
     /// four times this number. A prepared statement that is not in the cache is compiled again. Statements with more
     /// than 256 KiB of SQL, or that occupy more than 1 MiB, are never cached.
-    public var statementCacheCapacity: Int = 64
+    package var statementCacheCapacity: Int = 64
     /// How long a request may run. After this time, it fails with SQLITE_INTERRUPT (9). The time in which the client
     /// does not read the result does not count.
-    public var maximumStatementDuration: Duration = .seconds(600)
+    package var maximumStatementDuration: Duration = .seconds(600)
     /// How long a transaction may stay open, and how long a statement in autocommit mode may hold the write lock. After
     /// this time, it is rolled back, and the session's current or next request fails with SQLITE_ABORT_ROLLBACK (516).
-    public var maximumTransactionDuration: Duration = .seconds(600)
+    package var maximumTransactionDuration: Duration = .seconds(600)
     /// How long a transaction may wait for the session's next request, and how long a result that holds the write lock
     /// may wait for the client to read it. After this time, the transaction is rolled back.
-    public var transactionIdleLimit: Duration = .seconds(60)
+    package var transactionIdleLimit: Duration = .seconds(60)
     /// How long a result that does not hold the write lock may wait for the client to read it. After this time, the
     /// request fails.
-    public var maximumResultPause: Duration = .seconds(600)
+    package var maximumResultPause: Duration = .seconds(600)
     /// The approximate maximum size of a part of a result, in bytes. A larger row gets its own part.
-    public var partSize: Int = 65_536
+    package var partSize: Int = 65_536
     /// The largest PRAGMA cache_size that a session may set, in bytes.
-    public var maximumCacheSize: Int = 64 << 20
+    package var maximumCacheSize: Int = 64 << 20
     /// How long ``Engine/close(because:)`` waits for running work to end.
-    public var closeTimeout: Duration = .seconds(10)
+    package var closeTimeout: Duration = .seconds(10)
 
     /// The directory in which the checksums of each database's pages are cached. If `nil`, the engine reads a whole
     /// file whenever it opens it.
@@ -180,7 +181,7 @@ public struct EngineConfiguration: Sendable {
     package var endTerm: @Sendable (Term) -> Void = { _ in }
 
     /// Returns the number of free bytes on the disk of a directory, or `nil` if it is not known. Tests replace it.
-    package var freeSpace: @Sendable (String) -> Int? = Engine.freeSpace(in:)
+    package var freeSpace: @Sendable (String) -> Int? = { DiskSpace(at: $0)?.free }
     /// Replacements for the system calls that change files, for tests.
     package var fileCalls: FileCalls?
     /// Whether the file system ignores the case and the Unicode form of names, for tests. If `nil`, the engine finds
@@ -196,7 +197,7 @@ public struct EngineConfiguration: Sendable {
     package var time: (@Sendable () -> MonotonicInstant)?
 
     /// Creates the default configuration for databases in `directory`.
-    public init(directory: String) { self.directory = directory }
+    package init(directory: String) { self.directory = directory }
 
     /// Passes the planted defects to a pager.
     func plantDefects(in options: inout rp_options) {

@@ -1,13 +1,13 @@
-public import DqliteProtocol
+package import DqliteProtocol
 
 /// Why a request failed.
-public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
+package struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     /// An extended SQLite result code, or one of dqlite's own codes. See `FailureCode`.
-    public var code: UInt64
+    package var code: UInt64
     /// An explanation of the failure, and what to do about it.
-    public var message: String
+    package var message: String
     /// The outcome of the write, if the request was a write.
-    public var outcome: WriteOutcome
+    package var outcome: WriteOutcome
     /// Whether the request was stopped while it waited for the write lock.
     package var awaitedWriteLock = false
     /// The position of the statement of a batch that has failed, from 1 on, or zero.
@@ -23,7 +23,7 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The effects of the request, if it has asked for them.
     package var end: StatementEnd?
 
-    public init(code: UInt64, message: String, outcome: WriteOutcome = .notCommitted) {
+    package init(code: UInt64, message: String, outcome: WriteOutcome = .notCommitted) {
         self.code = code
         self.message = message
         self.outcome = outcome
@@ -35,5 +35,5 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
         self.mayQuote = true
     }
 
-    public var description: String { "\(self.message) (\(self.code))" }
+    package var description: String { "\(self.message) (\(self.code))" }
 }

@@ -1,5 +1,5 @@
 /// An event that an operator may want to know about.
-public enum EngineEvent: Sendable {
+package enum EngineEvent: Sendable {
     /// A checkpoint of a database file failed, for example because the disk is full. The engine tries again, and does
     /// not report further failures until a checkpoint succeeds.
     case checkpointFailed(database: String, reason: String)

@@ -1,10 +1,10 @@
-public import DqliteRaft
+package import DqliteRaft
 
 /// Orders the commands of all databases, makes them durable, and reports when they are committed. This is the engine's
 /// view of Raft.
 ///
 /// All methods may be called from any thread.
-public protocol Replicator: AnyObject, Sendable {
+package protocol Replicator: AnyObject, Sendable {
     /// Proposes a command for the log. The log keeps commands in the order in which they were accepted.
     ///
     /// - Parameters:
@@ -61,7 +61,7 @@ public protocol Replicator: AnyObject, Sendable {
 }
 
 extension Replicator {
-    public func removed(_ database: String) {}
+    package func removed(_ database: String) {}
 }
 
 /// A replicator whose log shares the disk with the databases, and whose followers have disks of their own (rule 21).
@@ -79,7 +79,7 @@ package protocol ReplicatorWithDisks: Replicator {
 }
 
 /// Why a command was rejected.
-public enum ProposalRejection: Error, Hashable, Sendable {
+package enum ProposalRejection: Error, Hashable, Sendable {
     /// Too many commands are in flight. Propose this one again after the next completion.
     case queueFull
     /// The disk is full. The text says where.
@@ -91,7 +91,7 @@ public enum ProposalRejection: Error, Hashable, Sendable {
 }
 
 /// Why this node will not learn the outcome of a command, or why a checkpoint record could not be made durable.
-public enum ReplicationFailure: Error, Hashable, Sendable {
+package enum ReplicationFailure: Error, Hashable, Sendable {
     /// This node is no longer the leader. A later leader may or may not commit the command.
     case leadershipLost
     /// The disk is full. The text says where. Only checkpoint records fail with this error.

@@ -1,13 +1,6 @@
+package import DqliteFiles
 package import DqliteRaft
 internal import Synchronization
-
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
 
 /// Hands out the free space of a node's disk to everything that writes there (rule 21).
 ///
@@ -175,9 +168,8 @@ package final class SpaceLedger: Sendable {
     }
 
     /// Returns `true` if an open file is on the disk that this ledger describes.
-    package func covers(_ descriptor: CInt) -> Bool {
-        var (own, other) = (stat(), stat())
-        return stat(self.directory, &own) == 0 && fstat(descriptor, &other) == 0 && own.st_dev == other.st_dev
+    package func covers(_ file: OpenFile) -> Bool {
+        (try? FileStatus(of: self.directory).isOnSameDisk(as: FileStatus(of: file))) == true
     }
 
     /// Reserves the space by which a database file has to grow, for a batch that is not proposed yet.
@@ -269,8 +261,5 @@ package final class SpaceLedger: Sendable {
         if !before.isAllocating { state.allocating = 0 }
     }
 
-    private func size(of key: DatabaseKey) -> Int {
-        var status = stat()
-        return stat("\(self.directory)/\(key.name)", &status) == 0 ? Int(status.st_size) : 0
-    }
+    private func size(of key: DatabaseKey) -> Int { Files.size(of: "\(self.directory)/\(key.name)") ?? 0 }
 }

@@ -51,7 +51,7 @@ extension ByteBuffer {
 
     /// Appends a message in the protobuf encoding, preceded by its length as a varint.
     @inlinable
-    public mutating func writeEnvelope(_ message: some ProtobufMessage) {
+    package mutating func writeEnvelope(_ message: some ProtobufMessage) {
         let size = message.protobufEncodedSize
         self.writeWithUnsafeMutableBytes(minimumWritableBytes: lengthDelimitedSize(size)) { memory in
             var writer = ProtobufWriter(memory)
@@ -63,7 +63,7 @@ extension ByteBuffer {
 
     /// Decodes the readable bytes as the body of a message in the dqlite encoding.
     @inlinable
-    public func dqliteMessage<Message: DqliteMessage>(
+    package func dqliteMessage<Message: DqliteMessage>(
         _: Message.Type = Message.self, revision: UInt8 = 0
     ) throws(WireError) -> Message {
         try self.withReadableMemory { bytes throws(WireError) in
@@ -74,7 +74,7 @@ extension ByteBuffer {
 
     /// Decodes the readable bytes as a message in the protobuf encoding.
     @inlinable
-    public func protobufMessage<Message: ProtobufMessage>(
+    package func protobufMessage<Message: ProtobufMessage>(
         _: Message.Type = Message.self
     ) throws(WireError) -> Message {
         try self.withReadableMemory { bytes throws(WireError) in
@@ -85,7 +85,7 @@ extension ByteBuffer {
 
     /// Calls `body` with the readable bytes, like `withUnsafeReadableBytes`, but with typed throws.
     @inlinable
-    public func withReadableMemory<Result, Failure: Error>(
+    package func withReadableMemory<Result, Failure: Error>(
         _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         // NIO's method rethrows errors without their type, so return the error as a value.

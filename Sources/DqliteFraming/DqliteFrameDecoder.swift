@@ -2,31 +2,34 @@ public import DqliteProtocol
 public import NIOCore
 
 /// A frame in the dqlite encoding.
-public struct DqliteFrame: Sendable, Hashable {
+@usableFromInline
+package struct DqliteFrame: Sendable, Hashable {
     /// The header.
-    public var header: FrameHeader
+    @usableFromInline package var header: FrameHeader
     /// The body, a slice of the received bytes.
-    public var body: ByteBuffer
+    @usableFromInline package var body: ByteBuffer
 
     @inlinable
-    public init(header: FrameHeader, body: ByteBuffer) {
+    package init(header: FrameHeader, body: ByteBuffer) {
         self.header = header
         self.body = body
     }
 }
 
 /// An error in received bytes that makes it impossible to find the next frame. Close the connection after this error.
-public struct FrameError: Error, Hashable, Sendable, CustomStringConvertible {
+@usableFromInline
+package struct FrameError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A human-readable description of the error.
-    public var description: String
+    @usableFromInline package var description: String
 
     @usableFromInline
     init(_ description: String) { self.description = description }
 }
 
 /// Splits the received bytes into frames in the dqlite encoding.
-public struct DqliteFrameDecoder: NIOSingleStepByteToMessageDecoder {
-    public typealias InboundOut = DqliteFrame
+@usableFromInline
+package struct DqliteFrameDecoder: NIOSingleStepByteToMessageDecoder {
+    @usableFromInline package typealias InboundOut = DqliteFrame
 
     @usableFromInline let maximumBodySize: Int
 
@@ -35,10 +38,10 @@ public struct DqliteFrameDecoder: NIOSingleStepByteToMessageDecoder {
     /// - Parameter maximumBodySize: The maximum size of a body in bytes. If the header announces a larger body,
     ///   decoding throws a ``FrameError`` before the body is buffered.
     @inlinable
-    public init(maximumBodySize: Int) { self.maximumBodySize = maximumBodySize }
+    package init(maximumBodySize: Int) { self.maximumBodySize = maximumBodySize }
 
     @inlinable
-    public mutating func decode(buffer: inout ByteBuffer) throws -> DqliteFrame? {
+    package mutating func decode(buffer: inout ByteBuffer) throws -> DqliteFrame? {
         guard buffer.readableBytes >= FrameHeader.size else { return nil }
         let header = buffer.withUnsafeReadableBytes { FrameHeader($0) }
         let size = Int(header.bodyWords) * 8
@@ -51,7 +54,7 @@ public struct DqliteFrameDecoder: NIOSingleStepByteToMessageDecoder {
     }
 
     @inlinable
-    public mutating func decodeLast(buffer: inout ByteBuffer, seenEOF: Bool) throws -> DqliteFrame? {
+    package mutating func decodeLast(buffer: inout ByteBuffer, seenEOF: Bool) throws -> DqliteFrame? {
         try self.decode(buffer: &buffer)
     }
 }

@@ -1,8 +1,9 @@
 public import NIOCore
 
 /// Splits the received bytes into envelopes in the protobuf encoding, and removes their length prefixes.
-public struct EnvelopeDecoder: NIOSingleStepByteToMessageDecoder {
-    public typealias InboundOut = ByteBuffer
+@usableFromInline
+package struct EnvelopeDecoder: NIOSingleStepByteToMessageDecoder {
+    @usableFromInline package typealias InboundOut = ByteBuffer
 
     @usableFromInline let maximumSize: Int
 
@@ -11,10 +12,10 @@ public struct EnvelopeDecoder: NIOSingleStepByteToMessageDecoder {
     /// - Parameter maximumSize: The maximum size of an envelope in bytes. If the length is larger, decoding throws a
     ///   ``FrameError`` before the envelope is buffered.
     @inlinable
-    public init(maximumSize: Int) { self.maximumSize = maximumSize }
+    package init(maximumSize: Int) { self.maximumSize = maximumSize }
 
     @inlinable
-    public mutating func decode(buffer: inout ByteBuffer) throws -> ByteBuffer? {
+    package mutating func decode(buffer: inout ByteBuffer) throws -> ByteBuffer? {
         var size: UInt64 = 0
         var prefix = 0
         while true {
@@ -34,7 +35,7 @@ public struct EnvelopeDecoder: NIOSingleStepByteToMessageDecoder {
     }
 
     @inlinable
-    public mutating func decodeLast(buffer: inout ByteBuffer, seenEOF: Bool) throws -> ByteBuffer? {
+    package mutating func decodeLast(buffer: inout ByteBuffer, seenEOF: Bool) throws -> ByteBuffer? {
         try self.decode(buffer: &buffer)
     }
 }

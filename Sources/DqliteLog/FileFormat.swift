@@ -2,13 +2,13 @@ internal import DqliteWire
 
 /// The start of a node's own files: eight characters that name the kind of the file, the number of its format, and a
 /// checksum.
-public enum FileFormat {
+package enum FileFormat {
     /// Returns the format of a file if it is newer than this program knows. Nothing else can be said about such a file.
     ///
     /// Damage to the number does not count: formats are below 256, and the checksum may show that the number was 1.
     ///
     /// - Parameter bytes: The bytes that the checksum covers in format 1.
-    public static func newer(in bytes: [UInt8]) -> UInt32? {
+    package static func newer(in bytes: [UInt8]) -> UInt32? {
         guard bytes.count >= 16, bytes.starts(with: "dqlit".utf8) else { return nil }
         func number(at offset: Int) -> UInt32 {
             bytes[offset..<offset + 4].reversed().reduce(0) { $0 << 8 | UInt32($1) }

@@ -1,4 +1,5 @@
-public import DqliteRaft
+internal import DqliteFiles
+package import DqliteRaft
 internal import DqliteThreads
 
 /// The durable log of a node: its entries, its term and vote, and the checkpoint progress of its databases.
@@ -10,7 +11,7 @@ internal import DqliteThreads
 /// You can call all methods from any thread. However, only one thread at a time may append entries or truncate the
 /// tail, because it must know the last entry. After a failed write or sync, the log can still be read, but methods that
 /// write throw ``LogError/failed(_:)``. The log stops in the same way if it finds damage; see ``damage``.
-public final class Log: Sendable {
+package final class Log: Sendable {
     private struct State: Sendable {
         var machine: LogMachine
         var worker: LogWorker?
@@ -23,21 +24,21 @@ public final class Log: Sendable {
     }
 
     /// The state of a log at one point in time.
-    public struct Status: Hashable, Sendable {
+    package struct Status: Hashable, Sendable {
         /// The index of the first entry. If the log is empty, the index of the next entry.
-        public var firstIndex: LogIndex
+        package var firstIndex: LogIndex
         /// The index of the last entry. If the log is empty, the index before ``firstIndex``.
-        public var lastIndex: LogIndex
+        package var lastIndex: LogIndex
         /// The term of the entry at ``lastIndex``.
-        public var lastTerm: Term
+        package var lastTerm: Term
         /// The index up to which all entries are synced.
-        public var durableIndex: LogIndex
+        package var durableIndex: LogIndex
         /// The checkpoint progress of each database, by name. The newest changes may not be durable yet.
-        public var checkpoints: [DatabaseKey: CheckpointProgress]
+        package var checkpoints: [DatabaseKey: CheckpointProgress]
         /// The cluster configurations in the log's entries, and the newest one from before the first entry.
-        public var configurations: [StoredConfiguration]
+        package var configurations: [StoredConfiguration]
         /// The size of all segments in bytes.
-        public var size: Int
+        package var size: Int
     }
 
     private let state: Monitor<State>
@@ -46,7 +47,7 @@ public final class Log: Sendable {
     private let logID: UInt64
 
     /// The size of the torn write that was truncated when the log was opened, in bytes. Zero if there was none.
-    public let tornBytes: Int
+    package let tornBytes: Int
 
     /// Opens the log in a directory, or creates one there.
     ///
@@ -54,11 +55,11 @@ public final class Log: Sendable {
     ///   are deleted.
     /// - Throws: ``LogError/damaged(file:offset:reason:)`` if the files are damaged. In that case, the files are
     ///   unchanged.
-    public convenience init(
+    package convenience init(
         directory: String, archive: String? = nil, configuration: LogConfiguration = LogConfiguration()
     ) throws(LogError) {
         let fileSystem: LogDirectory
-        do throws(LogFileError) {
+        do throws(FileError) {
             fileSystem = try LogDirectory(directory, archive: archive)
         } catch {
             throw error.file == archive && !error.isDiskFull ? .failed(error) : LogError(reading: error)
@@ -69,7 +70,7 @@ public final class Log: Sendable {
     }
 
     /// Opens the log in a file system, or creates one there.
-    public init(
+    package init(
         fileSystem: any LogFileSystem, configuration: LogConfiguration = LogConfiguration()
     ) throws(LogError) {
         let recovered = try LogRecovery.open(
@@ -83,9 +84,9 @@ public final class Log: Sendable {
     }
 
     /// Reads the log in a directory without changing the directory. No other log may use it at the same time.
-    public static func content(ofDirectory path: String) throws(LogError) -> LogContent {
+    package static func content(ofDirectory path: String) throws(LogError) -> LogContent {
         let fileSystem: LogDirectory
-        do throws(LogFileError) {
+        do throws(FileError) {
             fileSystem = try LogDirectory(reading: path)
         } catch {
             throw .failed(error)
@@ -151,7 +152,7 @@ public final class Log: Sendable {
     }
 
     /// Waits until all accepted records are durable, writes a mark record that proves this, and stops the log's thread.
-    public func close() {
+    package func close() {
         try? self.submitAndWait(Record(.mark))
         let outcomes = self.state.withLock { state in
             state.isStopped = true
@@ -166,18 +167,18 @@ public final class Log: Sendable {
     // MARK: Term and vote
 
     /// The durable term and vote.
-    public var hardState: HardState { self.termFiles.withLock { $0.state } }
+    package var hardState: HardState { self.termFiles.withLock { $0.state } }
 
     /// Saves the term and vote, which are durable when this method returns. The term must not decrease, and the vote
     /// must not change within a term.
-    public func save(_ hardState: HardState) throws(LogError) {
+    package func save(_ hardState: HardState) throws(LogError) {
         if let failure = self.state.withLock({ $0.machine.failure }) { throw failure }
         try self.termFiles.withLock { (files) throws(LogError) in
             precondition(hardState.term >= files.state.term, "the term must not decrease")
             precondition(
                 hardState.term > files.state.term || files.state.vote == nil || hardState.vote == files.state.vote,
                 "the vote must not change within a term")
-            do throws(LogFileError) {
+            do throws(FileError) {
                 try files.save(hardState)
             } catch {
                 self.stop(.failed(error))
@@ -206,7 +207,7 @@ public final class Log: Sendable {
     ///     were truncated after this call. After a failure, the entries may or may not be on disk.
     /// - Throws: An error such as ``LogError/noSpace(_:)`` or ``LogError/queueFull`` if the log rejects the entries. It
     ///   never writes them in that case.
-    public func append(
+    package func append(
         _ entries: [Entry], completion: @escaping @Sendable (Result<LogIndex, LogError>) -> Void
     ) throws(LogError) {
         precondition(!entries.isEmpty, "a batch must contain at least one entry")
@@ -215,7 +216,7 @@ public final class Log: Sendable {
     }
 
     /// Appends entries, and waits until they are durable. Otherwise works like ``append(_:completion:)``.
-    public func appendAndWait(_ entries: [Entry]) throws(LogError) {
+    package func appendAndWait(_ entries: [Entry]) throws(LogError) {
         precondition(!entries.isEmpty, "a batch must contain at least one entry")
         let record = Record(.entries(entries))
         try self.submitAndWait { Self.check(entries, follow: $0, record) }
@@ -238,7 +239,7 @@ public final class Log: Sendable {
     ///
     /// - Parameter size: The size of the batch in bytes: 16 for each entry, plus its data.
     /// - Throws: An error such as ``LogError/noSpace(_:)`` if the log cannot allocate the space.
-    public func isPrepared(for size: Int) throws(LogError) -> Bool {
+    package func isPrepared(for size: Int) throws(LogError) -> Bool {
         let size = Self.recordSize(ofBatch: size)
         // Usually, the space is already allocated, and the log's thread does not have to wake up.
         if self.state.withLock({ $0.machine.failure == nil && $0.machine.hasSpace(for: size) }) { return true }
@@ -249,7 +250,7 @@ public final class Log: Sendable {
     ///
     /// - Parameter size: The size of the batch in bytes, as in ``isPrepared(for:)``.
     /// - Throws: An error such as ``LogError/noSpace(_:)`` if the log cannot allocate the space.
-    public func prepare(_ size: Int) throws(LogError) {
+    package func prepare(_ size: Int) throws(LogError) {
         try self.state.update { (state) throws(LogError) -> Void? in
             try state.machine.prepare(Self.recordSize(ofBatch: size)) ? () : nil
         }
@@ -268,7 +269,7 @@ public final class Log: Sendable {
     /// Returns `true` if the log accepts a batch of entries without waiting for disk space.
     ///
     /// - Parameter size: The size of the batch in bytes, as in ``isPrepared(for:)``.
-    public func hasSpace(for size: Int) -> Bool {
+    package func hasSpace(for size: Int) -> Bool {
         self.state.withLock { $0.machine.hasSpace(for: Self.recordSize(ofBatch: size)) }
     }
 
@@ -301,7 +302,7 @@ public final class Log: Sendable {
 
     /// Removes all entries after `index`, which must be the index of an entry or the one before the first entry.
     /// Readers see the change immediately. It becomes durable no later than the next appended entries.
-    public func truncateTail(after index: LogIndex) throws(LogError) {
+    package func truncateTail(after index: LogIndex) throws(LogError) {
         try self.submit(nil) { machine in
             guard let term = machine.map.term(of: index) else {
                 preconditionFailure("the log must contain the entry before the truncated ones")
@@ -313,12 +314,12 @@ public final class Log: Sendable {
     /// Removes all entries because a snapshot replaces them. The next entry follows `index`. If the log contains the
     /// entry at `index` with the same term, this method removes only the entries after it. The change is durable when
     /// this method returns.
-    public func reset(to index: LogIndex, term: Term) throws(LogError) {
+    package func reset(to index: LogIndex, term: Term) throws(LogError) {
         try self.submitAndWait(Record(.cut(lastIndex: index, lastTerm: term)))
     }
 
     /// Saves the newest cluster configuration from before the first entry. It is durable when this method returns.
-    public func save(_ configuration: StoredConfiguration) throws(LogError) {
+    package func save(_ configuration: StoredConfiguration) throws(LogError) {
         try self.submitAndWait(Record(.configuration(configuration)))
     }
 
@@ -328,7 +329,7 @@ public final class Log: Sendable {
     /// - Parameters:
     ///   - digest: The digest of the database at `index`, or zero if it is not known.
     ///   - definitions: The encoded list of the definitions on which its schema depends at `index`.
-    public func beginCheckpoint(
+    package func beginCheckpoint(
         of database: String, through index: LogIndex, digest: UInt64 = 0, definitions: [UInt8] = []
     ) throws(LogError) {
         try self.saveCheckpoint(of: database) { $0.begin(through: index, digest: digest, definitions: definitions) }
@@ -340,7 +341,7 @@ public final class Log: Sendable {
     /// - Parameters:
     ///   - needsFile: See ``CheckpointProgress/needsFile``.
     ///   - digest: The digest of the database at `index`, or zero if it is not known.
-    public func endCheckpoint(
+    package func endCheckpoint(
         of database: String, at index: LogIndex, needsFile: Bool, digest: UInt64 = 0
     ) throws(LogError) {
         try self.saveCheckpoint(of: database) { $0.end(at: index, needsFile: needsFile, digest: digest) }
@@ -348,13 +349,13 @@ public final class Log: Sendable {
 
     /// Removes the checkpoint progress of a database that no longer exists, once the log has no entries that the
     /// checkpoint includes. Does not wait for the disk.
-    public func deletedDatabase(_ name: String) { self.state.withLock { $0.machine.deletedDatabase(name) } }
+    package func deletedDatabase(_ name: String) { self.state.withLock { $0.machine.deletedDatabase(name) } }
 
     /// Replaces the checkpoint progress of a database because a snapshot replaces its file. The record is durable when
     /// this method returns.
     ///
     /// - Parameter progress: The new progress. If both of its indexes are zero, the log forgets the database.
-    public func saveCheckpoint(of database: String, _ progress: CheckpointProgress) throws(LogError) {
+    package func saveCheckpoint(of database: String, _ progress: CheckpointProgress) throws(LogError) {
         try self.saveCheckpoint(of: database) { $0 = progress }
     }
 
@@ -391,7 +392,7 @@ public final class Log: Sendable {
 
     /// Removes segments that are no longer needed. The log's thread deletes their files later, and a crash can restore
     /// some of them.
-    public func truncateHead(_ retention: LogRetention) -> LogTruncation {
+    package func truncateHead(_ retention: LogRetention) -> LogTruncation {
         defer { self.state.wake() }
         return self.state.withLock { $0.machine.truncateHead(retention) }
     }
@@ -399,23 +400,23 @@ public final class Log: Sendable {
     // MARK: Reading
 
     /// The current state of the log.
-    public var status: Status { self.state.withLock { $0.machine.status } }
+    package var status: Status { self.state.withLock { $0.machine.status } }
 
     /// The index of the first entry; see ``Status/firstIndex``.
-    public var firstIndex: LogIndex { self.state.withLock { $0.machine.map.previousIndex.next } }
+    package var firstIndex: LogIndex { self.state.withLock { $0.machine.map.previousIndex.next } }
 
     /// The index of the last entry; see ``Status/lastIndex``.
-    public var lastIndex: LogIndex { self.state.withLock { $0.machine.map.lastIndex } }
+    package var lastIndex: LogIndex { self.state.withLock { $0.machine.map.lastIndex } }
 
     /// The index up to which all entries are synced.
-    public var durableIndex: LogIndex { self.state.withLock { $0.machine.durableIndex } }
+    package var durableIndex: LogIndex { self.state.withLock { $0.machine.durableIndex } }
 
     /// The error that stopped the log, or `nil` if the log works.
-    public var failure: LogError? { self.state.withLock { $0.machine.failure } }
+    package var failure: LogError? { self.state.withLock { $0.machine.failure } }
 
     /// Returns the term of the entry at `index`, which can also be the entry before the first one. Returns `nil` for
     /// any other index.
-    public func term(of index: LogIndex) -> Term? { self.state.withLock { $0.machine.map.term(of: index) } }
+    package func term(of index: LogIndex) -> Term? { self.state.withLock { $0.machine.map.term(of: index) } }
 
     /// Returns at least one entry from the start of a range, but not necessarily the whole range. The entries may not
     /// be durable yet.
@@ -426,7 +427,7 @@ public final class Log: Sendable {
     ///   larger.
     /// - Throws: ``LogError/notInLog(_:)`` if the log does not contain the first entry of the range, or
     ///   ``LogError/damaged(file:offset:reason:)``, which also stops the log.
-    public func entries(in range: ClosedRange<LogIndex>, maximumSize: Int = 1 << 20) throws(LogError) -> [Entry] {
+    package func entries(in range: ClosedRange<LogIndex>, maximumSize: Int = 1 << 20) throws(LogError) -> [Entry] {
         enum Source {
             case memory([Entry])
             case disk(any LogFile, SegmentPart)
@@ -458,11 +459,11 @@ public final class Log: Sendable {
     // MARK: Damage
 
     /// The damage that has stopped the log, or `nil` if the log works or has stopped for another reason.
-    public var damage: LogError? { self.state.withLock { $0.machine.damage } }
+    package var damage: LogError? { self.state.withLock { $0.machine.damage } }
 
     /// Sets a function that the log's thread calls once if damage stops the log. It must not block. If the log has
     /// already stopped because of damage, this method calls it.
-    public func whenDamaged(_ handler: @escaping @Sendable (LogError) -> Void) {
+    package func whenDamaged(_ handler: @escaping @Sendable (LogError) -> Void) {
         let damage = self.state.withLock { state in
             if state.machine.damage == nil { state.damageHandler = handler }
             return state.machine.damage
@@ -493,7 +494,7 @@ public final class Log: Sendable {
     ///   - stopsAtDamage: Whether damage stops the log.
     /// - Returns: `true` if a pass over the log has ended. The next call starts another one.
     /// - Throws: ``LogError/damaged(file:offset:reason:)``, or the error that has already stopped the log.
-    public func scan(maximumSize: Int, stopsAtDamage: Bool = true) throws(LogError) -> Bool {
+    package func scan(maximumSize: Int, stopsAtDamage: Bool = true) throws(LogError) -> Bool {
         try self.scan(maximumSize: maximumSize) { _ in stopsAtDamage }
     }
 

@@ -1,14 +1,7 @@
+internal import DqliteFiles
 internal import DqliteProtocol
 internal import DqliteWire
 internal import Synchronization
-
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
 
 /// The directory to which a log moves the segments that it no longer needs.
 ///
@@ -21,45 +14,41 @@ final class LogArchive: Sendable {
     private let folder = Mutex<String?>(nil)
 
     /// Creates the directory if it is missing.
-    init(_ path: String) throws(LogFileError) {
-        close(try LogDirectory.openDirectory(path))
+    init(_ path: String) throws(FileError) {
+        _ = try LogDirectory.openDirectory(path)
         self.path = path
     }
 
     /// Durably moves a segment into the archive.
-    func add(_ name: String, from directory: CInt, path: String) throws(LogFileError) {
-        let folder = try self.folder.withLock { (folder) throws(LogFileError) -> String in
+    func add(_ name: String, from directory: OpenFile) throws(FileError) {
+        let folder = try self.folder.withLock { (folder) throws(FileError) -> String in
             if let folder { return folder }
-            let chosen = try self.chooseFolder(for: path)
+            let chosen = try self.chooseFolder(for: directory.path + "/" + name)
             folder = chosen
             return chosen
         }
         let archive = try LogDirectory.openDirectory(folder)
-        defer { close(archive) }
         var (free, count) = (name, 1)
-        while faccessat(archive, free, F_OK, 0) == 0 {
+        while Files.obstacle(free, in: archive) == nil {
             count += 1
             free = "\(name).\(count)"
         }
-        guard renameat(directory, name, archive, free) == 0 else {
-            throw LogFileError(.rename, file: path, code: errno)
-        }
-        guard fsync(archive) == 0 else { throw LogFileError(.sync, file: folder, code: errno) }
+        try Files.rename(name, in: directory, to: free, in: archive)
+        try archive.sync()
     }
 
-    private func chooseFolder(for segment: String) throws(LogFileError) -> String {
+    private func chooseFolder(for segment: String) throws(FileError) -> String {
         guard let logID = Self.logID(ofSegment: segment) else { return self.path }
         // The ID itself must stay secret.
         let name = "log-" + String(withUnsafeBytes(of: logID.littleEndian) { CRC32C.checksum($0) }, radix: 16)
-        let names = try LogDirectory.names(in: self.path)
+        let names = try Files.names(in: self.path)
         let owner = names.filter { Segment.number($0) != nil }.max().map { Self.logID(ofSegment: self.path + "/" + $0) }
         return names.contains(name) || (owner != nil && owner != .some(logID)) ? self.path + "/" + name : self.path
     }
 
     private static func logID(ofSegment path: String) -> UInt64? {
-        let descriptor = platformOpen(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
-        guard descriptor >= 0 else { return nil }
-        let file = RealLogFile(descriptor: descriptor, path: path, absolutePath: path, size: Segment.headerSize)
-        return (try? file.bytes(0..<Segment.headerSize))?.withUnsafeBytes { SegmentHeader(sealed: $0) }?.logID
+        let header = try? OpenFile(path, .noWait).bytes(0..<Segment.headerSize)
+        guard header?.count == Segment.headerSize else { return nil }
+        return header?.withUnsafeBytes { SegmentHeader(sealed: $0) }?.logID
     }
 }

@@ -1,23 +1,23 @@
 /// The sizes and limits of a log, in bytes.
-public struct LogConfiguration: Hashable, Sendable {
+package struct LogConfiguration: Hashable, Sendable {
     /// The size of a segment. If a batch does not fit, its segment is larger.
-    public var segmentSize = 64 << 20
+    package var segmentSize = 64 << 20
     /// The maximum size of a batch. It must be less than 4 GiB.
-    public var maximumBatchSize = 256 << 20
+    package var maximumBatchSize = 256 << 20
     /// The maximum size of all batches that wait to be written. A larger batch is accepted if nothing else is waiting.
-    public var maximumQueuedSize = 64 << 20
+    package var maximumQueuedSize = 64 << 20
     /// The size up to which durable entries stay in memory, so that reading new entries does not access the disk.
-    public var recentEntriesSize = 16 << 20
+    package var recentEntriesSize = 16 << 20
     /// The limit for the total size of all segments. Above this limit, the log removes old entries even if followers or
     /// snapshots still need them.
-    public var maximumLogSize = 1 << 30
+    package var maximumLogSize = 1 << 30
     /// Whether the log allocates nothing ahead until ``Log/limitAllocations(_:)``. Before that, nobody knows how much
     /// space the stored entries need.
     package var awaitsAllocationLimit = false
     /// Whether removed segments stay on the disk.
     var archivesSegments = false
 
-    public init() {}
+    package init() {}
 
     /// The space at the end of a segment that commands must leave free. It allows the log to record a checkpoint on a
     /// full disk, after which old segments can be removed.

@@ -1,18 +1,19 @@
-public import DqliteRaft
+package import DqliteFiles
+package import DqliteRaft
 
 /// An error from the log.
-public enum LogError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum LogError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The disk is full. The log rejected the operation and is unchanged. A later attempt may succeed.
-    case noSpace(LogFileError)
+    case noSpace(FileError)
     /// The log could not create a file for new records. It rejected the operation and is unchanged.
-    case notPrepared(LogFileError)
+    case notPrepared(FileError)
     /// Too many entries are waiting to be written. The log rejected the batch. Try again after the next completion.
     case queueFull
     /// The log rejected a batch that exceeds ``LogConfiguration/maximumBatchSize``.
     case batchTooLarge(size: Int, limit: Int)
     /// A file operation failed. After a failed write or sync, the log can only be read. Accepted records that were not
     /// reported as durable may or may not be on disk.
-    case failed(LogFileError)
+    case failed(FileError)
     /// A file is missing or unreadable, or contains invalid data that a torn write cannot explain. The log has not
     /// changed that file.
     case damaged(file: String, offset: Int, reason: String)
@@ -23,7 +24,7 @@ public enum LogError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The log is closed.
     case closed
 
-    public var description: String {
+    package var description: String {
         switch self {
         case .noSpace(let error): "no space left for the log: \(error)"
         case .notPrepared(let error): "cannot extend the log: \(error)"
@@ -40,7 +41,7 @@ public enum LogError: Error, Hashable, Sendable, CustomStringConvertible {
 
 extension LogError {
     /// Converts an error that occurred while using one of the log's own files.
-    init(reading error: LogFileError) {
+    init(reading error: FileError) {
         if error.isDamage, let name = error.file.split(separator: "/").last {
             self = .damaged(file: String(name), offset: 0, reason: error.description)
         } else {

@@ -1,3 +1,4 @@
+internal import DqliteFiles
 internal import DqliteProtocol
 internal import DqliteRaft
 internal import DqliteWire
@@ -63,7 +64,7 @@ struct LogMachine: Sendable {
         case ready(size: Int)
         /// The file belongs to a new segment that is not on disk yet.
         case assigned
-        case failed(LogFileError)
+        case failed(FileError)
     }
 
     let configuration: LogConfiguration
@@ -428,7 +429,7 @@ struct LogMachine: Sendable {
     }
 
     /// Ends the action in progress, and returns the completions to call.
-    mutating func finished(_ result: Result<Void, LogFileError>) -> [Outcome] {
+    mutating func finished(_ result: Result<Void, FileError>) -> [Outcome] {
         guard let action = self.currentAction else { preconditionFailure("no action is in progress") }
         self.currentAction = nil
         let items = self.currentItems

@@ -1,5 +1,6 @@
+internal import DqliteFiles
 internal import DqliteProtocol
-public import DqliteRaft
+package import DqliteRaft
 internal import DqliteWire
 
 /// Opens an existing log, or creates a new one.
@@ -70,7 +71,7 @@ struct LogRecovery {
         do {
             var recovery = Self(fileSystem: fileSystem, configuration: configuration)
             return try recovery.run(newLogID: newLogID)
-        } catch let error as LogFileError {
+        } catch let error as FileError {
             throw LogError(reading: error)
         } catch let error as LogError {
             throw error
@@ -87,7 +88,7 @@ struct LogRecovery {
             return LogContent(
                 hardState: termFiles.state, lastIndex: recovery.map.lastIndex, lastTerm: recovery.map.lastTerm,
                 configurations: recovery.configurations.elements, checkpoints: recovery.checkpoints)
-        } catch let error as LogFileError {
+        } catch let error as FileError {
             throw LogError(reading: error)
         } catch let error as LogError {
             throw error
@@ -173,7 +174,7 @@ struct LogRecovery {
         }
         // The term files may not be durable yet, so the manifest keeps the term that it has.
         machine.hardState = self.manifest?.hardState ?? HardState()
-        do throws(LogFileError) {
+        do throws(FileError) {
             try manifest.start(fileSystem: self.fileSystem, machine.manifest)
             machine.saved(machine.manifest)
             worker.manifest = manifest
@@ -324,14 +325,14 @@ struct LogRecovery {
 }
 
 /// The last entry, the term and vote, the configurations, and the checkpoints of a log.
-public struct LogContent: Hashable, Sendable {
-    public var hardState: HardState
+package struct LogContent: Hashable, Sendable {
+    package var hardState: HardState
     /// The index of the last entry, or of the last snapshot if the log is empty.
-    public var lastIndex: LogIndex
+    package var lastIndex: LogIndex
     /// The term of the entry at ``lastIndex``.
-    public var lastTerm: Term
+    package var lastTerm: Term
     /// The cluster configurations in the log's entries, and some from before the first entry.
-    public var configurations: [StoredConfiguration]
+    package var configurations: [StoredConfiguration]
     /// The checkpoint progress of each database, by name.
-    public var checkpoints: [DatabaseKey: CheckpointProgress]
+    package var checkpoints: [DatabaseKey: CheckpointProgress]
 }

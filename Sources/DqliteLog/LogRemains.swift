@@ -1,3 +1,4 @@
+internal import DqliteFiles
 internal import DqliteProtocol
 package import DqliteRaft
 internal import DqliteWire
@@ -44,7 +45,7 @@ package struct LogRemains: Sendable {
     /// - Throws: An error that damage does not explain, such as a lack of file descriptors.
     package init(directory path: String) throws(LogError) {
         let directory: LogDirectory
-        do throws(LogFileError) {
+        do throws(FileError) {
             directory = try LogDirectory(reading: path)
         } catch {
             guard error.isDamage else { throw .failed(error) }

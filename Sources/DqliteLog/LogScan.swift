@@ -1,3 +1,4 @@
+internal import DqliteFiles
 internal import DqliteProtocol
 internal import DqliteWire
 
@@ -19,7 +20,7 @@ struct LogScan: Sendable {
     private var goal: (segment: UInt64, end: Int)?
 
     static func checkPlace(of file: any LogFile) throws(LogError) {
-        do throws(LogFileError) {
+        do throws(FileError) {
             try file.checkPlace()
         } catch {
             throw LogError(reading: error)
@@ -76,7 +77,7 @@ struct LogScan: Sendable {
     }
 
     private func read(_ size: Int, of part: Part) throws(LogError) -> [UInt8] {
-        do throws(LogFileError) {
+        do throws(FileError) {
             return try part.file.bytes(self.offset..<min(self.offset + size, part.end))
         } catch {
             throw LogError(reading: error)

@@ -1,3 +1,4 @@
+internal import DqliteFiles
 internal import DqliteProtocol
 
 /// Performs the actions of a ``LogMachine`` on files.
@@ -30,8 +31,8 @@ struct LogWorker: Sendable {
     /// - Parameter mayAllocate: Returns whether the log may take this many bytes of the disk.
     mutating func result(
         of action: LogMachine.Action, mayAllocate: (Int) -> Bool = { _ in true }
-    ) -> Result<Void, LogFileError> {
-        do throws(LogFileError) {
+    ) -> Result<Void, FileError> {
+        do throws(FileError) {
             if case .prepareSpare(let size) = action, !mayAllocate(size) {
                 // An earlier spare file may occupy the space.
                 try self.perform(.removeSpare)
@@ -43,11 +44,11 @@ struct LogWorker: Sendable {
         }
     }
 
-    private mutating func perform(_ action: LogMachine.Action) throws(LogFileError) {
+    private mutating func perform(_ action: LogMachine.Action) throws(FileError) {
         switch action {
         case .prepareSpare(let size):
             self.spare = nil
-            do throws(LogFileError) {
+            do throws(FileError) {
                 let file = try self.fileSystem.create(Segment.spareName, size: size)
                 try file.sync()
                 self.spare = file
@@ -95,14 +96,14 @@ struct LogWorker: Sendable {
     /// Writes up to `limit` bytes of each piece without copying them.
     private static func write(
         _ pieces: [[UInt8]], limit: Int = .max, to file: any LogFile, at offset: Int
-    ) throws(LogFileError) {
+    ) throws(FileError) {
         var offset = offset
         var rest = pieces[...]
         while !rest.isEmpty {
             let part = rest.prefix(256)
             var buffers: [UnsafeRawBufferPointer] = []
             buffers.reserveCapacity(part.count)
-            try Self.withMemory(of: part, &buffers) { (buffers) throws(LogFileError) in
+            try Self.withMemory(of: part, &buffers) { (buffers) throws(FileError) in
                 try file.write(buffers.map { UnsafeRawBufferPointer(rebasing: $0.prefix(limit)) }, at: offset)
             }
             offset = part.reduce(offset) { $0 + $1.count }
@@ -114,12 +115,12 @@ struct LogWorker: Sendable {
     /// method nests one closure for each piece.
     private static func withMemory(
         of pieces: ArraySlice<[UInt8]>, _ buffers: inout [UnsafeRawBufferPointer],
-        _ body: ([UnsafeRawBufferPointer]) throws(LogFileError) -> Void
-    ) throws(LogFileError) {
+        _ body: ([UnsafeRawBufferPointer]) throws(FileError) -> Void
+    ) throws(FileError) {
         guard let piece = pieces.first else { return try body(buffers) }
-        let result = piece.withUnsafeBytes { memory -> Result<Void, LogFileError> in
+        let result = piece.withUnsafeBytes { memory -> Result<Void, FileError> in
             buffers.append(memory)
-            do throws(LogFileError) {
+            do throws(FileError) {
                 return .success(try Self.withMemory(of: pieces.dropFirst(), &buffers, body))
             } catch {
                 return .failure(error)

@@ -1,5 +1,5 @@
 internal import DqliteProtocol
-public import DqliteRaft
+package import DqliteRaft
 internal import DqliteWire
 
 /// A record for the log. It is encoded when it is created. The log assigns its position and its number later.
@@ -141,12 +141,12 @@ struct Record: Sendable {
 }
 
 /// A cluster configuration, and the index of its entry.
-public struct StoredConfiguration: Hashable, Sendable {
-    public var index: LogIndex
+package struct StoredConfiguration: Hashable, Sendable {
+    package var index: LogIndex
     /// The data of the entry.
-    public var data: [UInt8]
+    package var data: [UInt8]
 
-    public init(index: LogIndex, data: [UInt8]) {
+    package init(index: LogIndex, data: [UInt8]) {
         self.index = index
         self.data = data
     }

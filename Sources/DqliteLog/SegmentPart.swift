@@ -1,3 +1,4 @@
+internal import DqliteFiles
 internal import DqliteProtocol
 internal import DqliteRaft
 internal import DqliteWire
@@ -14,7 +15,7 @@ struct SegmentPart: Sendable {
     /// Reads as many entries as fit into `maximumSize` bytes, but at least one.
     func read(_ file: any LogFile, logID: UInt64, maximumSize: Int) throws(LogError) -> [Entry] {
         let bytes: [UInt8]
-        do throws(LogFileError) {
+        do throws(FileError) {
             bytes = try file.bytes(self.range)
         } catch {
             throw LogError(reading: error)

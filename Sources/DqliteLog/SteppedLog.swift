@@ -1,3 +1,4 @@
+internal import DqliteFiles
 package import DqliteRaft
 internal import Synchronization
 
@@ -41,7 +42,7 @@ package struct SteppedLog: Sendable {
     /// Saves the term and vote, which are durable when this method returns.
     package mutating func save(_ hardState: HardState) throws(LogError) {
         if let failure = self.machine.failure { throw failure }
-        do throws(LogFileError) {
+        do throws(FileError) {
             try self.termFiles.save(hardState)
         } catch {
             self.call(self.machine.stop(.failed(error)))

@@ -1,3 +1,4 @@
+internal import DqliteFiles
 internal import DqliteProtocol
 internal import DqliteRaft
 
@@ -24,13 +25,13 @@ struct TermFiles: Sendable {
     var promisesManifest: Bool { self.files.version >= Self.stride && self.files.version % Self.stride <= 1 }
 
     /// Creates missing files, replaces damaged ones, and saves the state again, because it may not be durable yet.
-    mutating func start(fileSystem: any LogFileSystem, hasManifest: Bool) throws(LogFileError) {
+    mutating func start(fileSystem: any LogFileSystem, hasManifest: Bool) throws(FileError) {
         self.files.stride = hasManifest ? Self.stride : nil
         try self.files.start(fileSystem: fileSystem, TermAndVote(self.state))
     }
 
     /// Saves the state, which is durable when this method returns.
-    mutating func save(_ state: HardState) throws(LogFileError) {
+    mutating func save(_ state: HardState) throws(FileError) {
         try self.files.save(TermAndVote(state))
         self.state = state
     }
@@ -49,10 +50,10 @@ extension HardState {
 
 extension LogFile {
     /// Reads a part of the file.
-    func bytes(_ range: Range<Int>) throws(LogFileError) -> [UInt8] {
-        var failure: LogFileError?
+    func bytes(_ range: Range<Int>) throws(FileError) -> [UInt8] {
+        var failure: FileError?
         let bytes = [UInt8](unsafeUninitializedCapacity: range.count) { memory, count in
-            do throws(LogFileError) {
+            do throws(FileError) {
                 try self.read(into: UnsafeMutableRawBufferPointer(memory), at: range.lowerBound)
                 count = range.count
             } catch {
@@ -63,9 +64,9 @@ extension LogFile {
         return bytes
     }
 
-    func write(_ bytes: [UInt8], at offset: Int) throws(LogFileError) {
-        let result = bytes.withUnsafeBytes { memory -> Result<Void, LogFileError> in
-            do throws(LogFileError) {
+    func write(_ bytes: [UInt8], at offset: Int) throws(FileError) {
+        let result = bytes.withUnsafeBytes { memory -> Result<Void, FileError> in
+            do throws(FileError) {
                 return .success(try self.write([memory], at: offset))
             } catch {
                 return .failure(error)

@@ -1,3 +1,5 @@
+internal import DqliteFiles
+
 /// A structure that is stored in ``TwinFiles``.
 protocol TwinContent: Sealed, Sendable {
     /// The start of the names of the files.
@@ -44,7 +46,7 @@ struct TwinFiles<Content: TwinContent>: Sendable {
     }
 
     /// Creates missing files, replaces damaged ones, and saves the content.
-    mutating func start(fileSystem: any LogFileSystem, _ content: Content) throws(LogFileError) {
+    mutating func start(fileSystem: any LogFileSystem, _ content: Content) throws(FileError) {
         for name in Content.fileNames where self.files[name] == nil {
             // If the other file is valid, it contains the current version, so the next version belongs in this one.
             self.files[name] = try fileSystem.create(Content.newName, size: Content.fileSize)
@@ -57,13 +59,13 @@ struct TwinFiles<Content: TwinContent>: Sendable {
     }
 
     /// Saves the content, which is durable when this method returns.
-    mutating func save(_ content: Content) throws(LogFileError) {
+    mutating func save(_ content: Content) throws(FileError) {
         try self.write(content)
         try self.write(content)
     }
 
     /// Writes the next version. Odd versions belong in the first file.
-    private mutating func write(_ content: Content) throws(LogFileError) {
+    private mutating func write(_ content: Content) throws(FileError) {
         var content = content
         let next = self.version + 1
         content.version = self.stride.map { (self.version / $0 + 1) * $0 + next % 2 } ?? next
@@ -79,7 +81,7 @@ struct TwinFiles<Content: TwinContent>: Sendable {
     func verify() throws(LogError) {
         for (name, file) in self.files.sorted(by: { $0.key < $1.key }) {
             var found: Content?
-            do throws(LogFileError) {
+            do throws(FileError) {
                 try file.checkPlace()
                 found = try file.bytes(0..<Content.fileSize).withUnsafeBytes { Content(sealed: $0) }
             } catch {

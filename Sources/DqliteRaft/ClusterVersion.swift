@@ -2,13 +2,13 @@
 ///
 /// To introduce a format, add a version here, make it ``newest``, and use the format only once a configuration with
 /// this version is committed. `docs/upgrading.md` lists the versions.
-public struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
-    public var rawValue: UInt8
+package struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+    package var rawValue: UInt8
 
-    public init(rawValue: UInt8) { self.rawValue = rawValue }
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// The version of nodes that do not report one. No older node can be a member.
-    public static let oldest = ClusterVersion(rawValue: 2)
+    package static let oldest = ClusterVersion(rawValue: 2)
     /// The first version whose entries can contain the receipts of exactly-once writes.
     package static let receipts = ClusterVersion(rawValue: 3)
     /// The first version in which a transaction can occupy several entries.
@@ -22,9 +22,9 @@ public struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable, 
     /// The first version in which all members keep to a record that gives one of SQLite's names another meaning.
     package static let replacedDefinitions = ClusterVersion(rawValue: 5)
     /// The newest version that this program supports.
-    public static let newest = ClusterVersion(rawValue: 5)
+    package static let newest = ClusterVersion(rawValue: 5)
 
-    public var description: String { "\(self.rawValue)" }
+    package var description: String { "\(self.rawValue)" }
 
-    public static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+    package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 }

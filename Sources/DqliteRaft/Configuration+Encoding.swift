@@ -1,6 +1,6 @@
 extension Configuration {
     /// The reason why bytes are not a valid configuration.
-    public enum DecodingError: Error, Hashable, Sendable {
+    package enum DecodingError: Error, Hashable, Sendable {
         /// The bytes end too early.
         case truncated
         /// The first byte is less than 2.
@@ -22,7 +22,7 @@ extension Configuration {
     /// It consists of the version, the time and the number of the cluster ID, the number of servers, and for each
     /// server its ID, its null-terminated address, its role, its directory, and its flags.
     /// Fields are not aligned. Zeros pad the data to a multiple of 8 bytes.
-    public func encoded() -> [UInt8] {
+    package func encoded() -> [UInt8] {
         var bytes: [UInt8] = [self.version.rawValue]
         Self.append(self.cluster?.created ?? 0, to: &bytes)
         Self.append(self.cluster?.number ?? 0, to: &bytes)
@@ -41,7 +41,7 @@ extension Configuration {
     }
 
     /// Decodes the data of a configuration entry. The padding can have any value.
-    public init(decoding bytes: some Collection<UInt8>) throws(DecodingError) {
+    package init(decoding bytes: some Collection<UInt8>) throws(DecodingError) {
         var rest = bytes[...]
         guard let format = rest.popFirst() else { throw .truncated }
         let version = ClusterVersion(rawValue: format)

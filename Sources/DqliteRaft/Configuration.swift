@@ -1,8 +1,8 @@
 /// The members of a cluster.
-public struct Configuration: Hashable, Sendable {
+package struct Configuration: Hashable, Sendable {
     /// The role of a member. The raw values are those of dqlite's Raft, which differ from the ones in the client
     /// protocol.
-    public enum Role: UInt8, Hashable, Sendable {
+    package enum Role: UInt8, Hashable, Sendable {
         /// Receives the log, but does not vote.
         case standBy = 0
         /// Receives the log, votes, and counts toward quorums.
@@ -12,17 +12,17 @@ public struct Configuration: Hashable, Sendable {
     }
 
     /// A member.
-    public struct Server: Hashable, Sendable {
-        public var id: NodeID
+    package struct Server: Hashable, Sendable {
+        package var id: NodeID
         /// The address at which other nodes reach this member.
-        public var address: String
-        public var role: Role
+        package var address: String
+        package var role: Role
         /// The data directory to which the member is bound, or `nil` until a new member becomes a voter. The member's
         /// vote counts only if it comes from this directory.
-        public var directory: DirectoryID?
+        package var directory: DirectoryID?
         /// Whether the leader makes the member a voter once it has caught up, because it has lost its vote together
         /// with its data, or replaces an absent voter.
-        public var awaitsVote = false
+        package var awaitsVote = false
         /// Whether the cluster may change the role. Otherwise, a client manages it. Version 2 does not store this.
         package var isAutomatic = false
 
@@ -31,7 +31,7 @@ public struct Configuration: Hashable, Sendable {
         /// Whether the member may replace an absent voter.
         package var canTakeSeat: Bool { self.role == .standBy && self.isAutomatic && !self.awaitsVote }
 
-        public init(id: NodeID, address: String, role: Role, directory: DirectoryID? = nil) {
+        package init(id: NodeID, address: String, role: Role, directory: DirectoryID? = nil) {
             self.id = id
             self.address = address
             self.role = role
@@ -45,22 +45,22 @@ public struct Configuration: Hashable, Sendable {
     }
 
     /// The ID of the cluster, or `nil` if the node does not belong to a cluster yet.
-    public var cluster: ClusterID?
+    package var cluster: ClusterID?
     /// The members, in the order in which they joined.
-    public var servers: [Server]
+    package var servers: [Server]
     /// The newest format that the members may use.
-    public var version: ClusterVersion
+    package var version: ClusterVersion
 
-    public init(cluster: ClusterID? = nil, servers: [Server] = [], version: ClusterVersion = .oldest) {
+    package init(cluster: ClusterID? = nil, servers: [Server] = [], version: ClusterVersion = .oldest) {
         self.version = version
         self.cluster = cluster
         self.servers = servers
     }
 
-    public subscript(id: NodeID) -> Server? { self.servers.first { $0.id == id } }
+    package subscript(id: NodeID) -> Server? { self.servers.first { $0.id == id } }
 
     /// The IDs of all voters.
-    public var voters: [NodeID] { self.servers.lazy.filter { $0.role == .voter }.map(\.id) }
+    package var voters: [NodeID] { self.servers.lazy.filter { $0.role == .voter }.map(\.id) }
 
     /// This configuration for a new cluster, whose roles no client has assigned.
     package var withAutomaticRoles: Configuration {
@@ -70,7 +70,7 @@ public struct Configuration: Hashable, Sendable {
     }
 
     /// Returns `true` if a node is a voter.
-    public func isVoter(_ id: NodeID) -> Bool { self[id]?.role == .voter }
+    package func isVoter(_ id: NodeID) -> Bool { self[id]?.role == .voter }
 
     /// Returns `true` if a node is a voter and may use the given data directory.
     func isVoter(_ id: NodeID, in directory: DirectoryID?) -> Bool {

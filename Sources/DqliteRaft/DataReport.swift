@@ -1,8 +1,8 @@
 /// The information in a message about the data of its sender and of other members (rules 46 and 47).
 /// Older nodes send no report, and ignore those of other nodes.
-public struct DataReport: Hashable, Sendable {
+package struct DataReport: Hashable, Sendable {
     /// A leader's decision about a follower whose databases are damaged.
-    public enum Repair: Hashable, Sendable {
+    package enum Repair: Hashable, Sendable {
         /// The sender is not a leader, or is too old to read reports.
         case unsupported
         /// The follower must keep its data.
@@ -12,29 +12,29 @@ public struct DataReport: Hashable, Sendable {
     }
 
     /// Whether the databases of the sender are damaged. Its log is intact.
-    public var isDamaged = false
+    package var isDamaged = false
     /// Whether the sender knows that its data directory has lost entries or votes.
-    public var isRestored = false
-    public var repair = Repair.unsupported
+    package var isRestored = false
+    package var repair = Repair.unsupported
     /// The latest states in which the sender knows the members' directories to have been.
-    public var sightings: [Sighting] = []
+    package var sightings: [Sighting] = []
     /// Only responses to the leader contain this.
     package var capacity = Capacity()
     /// Whether the leader asks a full follower to store its waiting entries anyway (rule 21).
     package var urges = false
 
-    public init() {}
+    package init() {}
 }
 
 /// A state that was durable in a data directory. Neither number can decrease, unless the directory loses data.
-public struct Sighting: Hashable, Sendable {
-    public var node: NodeID
-    public var directory: DirectoryID?
-    public var term: Term
+package struct Sighting: Hashable, Sendable {
+    package var node: NodeID
+    package var directory: DirectoryID?
+    package var term: Term
     /// The index of a committed entry. Other entries prove nothing, because a leader may remove them.
-    public var index: LogIndex
+    package var index: LogIndex
 
-    public init(node: NodeID, directory: DirectoryID?, term: Term, index: LogIndex) {
+    package init(node: NodeID, directory: DirectoryID?, term: Term, index: LogIndex) {
         self.node = node
         self.directory = directory
         self.term = term
@@ -44,7 +44,7 @@ public struct Sighting: Hashable, Sendable {
 
 extension Message {
     /// The report of the message. Snapshots and requests to start an election have an empty one.
-    public var report: DataReport {
+    package var report: DataReport {
         get {
             switch self {
             case .requestVote(let message): message.report

@@ -1,34 +1,34 @@
 /// The identity of a cluster, which never changes.
-public struct ClusterID: Hashable, Sendable, CustomStringConvertible {
+package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
     /// When the cluster was created, in milliseconds since 1970. A recovered cluster keeps the time of the old one.
     /// The system time may have been wrong, so this is only a hint about which of two clusters is older.
-    public var created: UInt64
+    package var created: UInt64
     /// A random number, which distinguishes clusters with the same time. A recovered cluster has a larger number than
     /// the old one.
-    public var number: UInt64
+    package var number: UInt64
 
-    public init(created: UInt64, number: UInt64) {
+    package init(created: UInt64, number: UInt64) {
         self.created = created
         self.number = number
     }
 
-    public var description: String { "\(self.created)-\(String(self.number, radix: 16))" }
+    package var description: String { "\(self.created)-\(String(self.number, radix: 16))" }
 
     /// Returns `true` if this cluster was recovered from the data of `other`.
-    public func isRecovered(from other: ClusterID) -> Bool {
+    package func isRecovered(from other: ClusterID) -> Bool {
         self.created == other.created && self.number > other.number
     }
 }
 
 /// The identity of a data directory: a random number, created with the directory. A node that has lost its disk keeps
 /// its ``NodeID`` but gets a new directory, which lacks the entries and votes of the old one.
-public struct DirectoryID: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
-    public var rawValue: UInt64
+package struct DirectoryID: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
+    package var rawValue: UInt64
 
-    public init(rawValue: UInt64) { self.rawValue = rawValue }
+    package init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Stands for any directory, in the voters of a recovered cluster that its leader has not heard from yet.
     package static let unbound = DirectoryID(rawValue: .max)
 
-    public var description: String { String(self.rawValue, radix: 16) }
+    package var description: String { String(self.rawValue, radix: 16) }
 }

@@ -1,5 +1,5 @@
 /// A message between nodes. The fields are those of dqlite's Raft, unless their documentation says otherwise.
-public enum Message: Hashable, Sendable {
+package enum Message: Hashable, Sendable {
     case requestVote(RequestVote)
     case requestVoteResult(RequestVoteResult)
     case appendEntries(AppendEntries)
@@ -8,7 +8,7 @@ public enum Message: Hashable, Sendable {
     case timeoutNow(TimeoutNow)
 
     /// The term of the message.
-    public var term: Term {
+    package var term: Term {
         switch self {
         case .requestVote(let message): message.term
         case .requestVoteResult(let message): message.term
@@ -21,33 +21,33 @@ public enum Message: Hashable, Sendable {
 }
 
 /// A message and its recipient.
-public struct Envelope: Hashable, Sendable {
-    public var to: NodeID
-    public var message: Message
+package struct Envelope: Hashable, Sendable {
+    package var to: NodeID
+    package var message: Message
 
-    public init(to: NodeID, message: Message) {
+    package init(to: NodeID, message: Message) {
         self.to = to
         self.message = message
     }
 }
 
 /// A candidate's request for a vote (paper, figure 2; pre-vote: thesis 9.6).
-public struct RequestVote: Hashable, Sendable {
+package struct RequestVote: Hashable, Sendable {
     /// The candidate's term. For a pre-vote, the term that the election would have.
-    public var term: Term
-    public var candidate: NodeID
-    public var lastLogIndex: LogIndex
-    public var lastLogTerm: Term
+    package var term: Term
+    package var candidate: NodeID
+    package var lastLogIndex: LogIndex
+    package var lastLogTerm: Term
     /// Whether the leader has requested this election. If so, nodes vote even though they have a leader (thesis 3.10).
-    public var disruptLeader: Bool
+    package var disruptLeader: Bool
     /// Whether this is a pre-vote, in which the candidate only asks whether it could win an election.
-    public var preVote: Bool
+    package var preVote: Bool
     /// The data directory of the candidate. The receiver takes it from the connection's greeting.
-    public var directory: DirectoryID?
+    package var directory: DirectoryID?
     /// An addition to dqlite's Raft.
-    public var report = DataReport()
+    package var report = DataReport()
 
-    public init(
+    package init(
         term: Term, candidate: NodeID, lastLogIndex: LogIndex, lastLogTerm: Term, disruptLeader: Bool = false,
         preVote: Bool = false
     ) {
@@ -61,17 +61,17 @@ public struct RequestVote: Hashable, Sendable {
 }
 
 /// The response to `RequestVote`.
-public struct RequestVoteResult: Hashable, Sendable {
+package struct RequestVoteResult: Hashable, Sendable {
     /// The voter's term. For a pre-vote, the requested term, unless the voter's term is newer.
-    public var term: Term
-    public var granted: Bool
-    public var preVote: Bool
+    package var term: Term
+    package var granted: Bool
+    package var preVote: Bool
     /// The data directory of the voter. The receiver takes it from the connection's greeting.
-    public var directory: DirectoryID?
+    package var directory: DirectoryID?
     /// An addition to dqlite's Raft.
-    public var report = DataReport()
+    package var report = DataReport()
 
-    public init(term: Term, granted: Bool, preVote: Bool = false, directory: DirectoryID? = nil) {
+    package init(term: Term, granted: Bool, preVote: Bool = false, directory: DirectoryID? = nil) {
         self.term = term
         self.granted = granted
         self.preVote = preVote
@@ -80,24 +80,24 @@ public struct RequestVoteResult: Hashable, Sendable {
 }
 
 /// Entries from the leader, or a heartbeat if there are none (paper, figure 2).
-public struct AppendEntries: Hashable, Sendable {
-    public var term: Term
+package struct AppendEntries: Hashable, Sendable {
+    package var term: Term
     /// The index of the entry before the first of `entries`.
-    public var previousIndex: LogIndex
-    public var previousTerm: Term
-    public var leaderCommit: LogIndex
-    public var entries: [Entry]
+    package var previousIndex: LogIndex
+    package var previousTerm: Term
+    package var leaderCommit: LogIndex
+    package var entries: [Entry]
     /// The heartbeat round of this message. The follower's response repeats it, so that the leader can match the two. C
     /// nodes do not support rounds, so this is zero in messages to and from them.
-    public var round: UInt64
+    package var round: UInt64
     /// The checksum of the entry at `previousIndex`, or zero if the leader has not computed it.
-    public var previousChecksum: UInt64
+    package var previousChecksum: UInt64
     /// The promise that the leader's lease needs, or zero for the follower's election timeout.
     package var promise = Duration.zero
     /// An addition to dqlite's Raft.
-    public var report = DataReport()
+    package var report = DataReport()
 
-    public init(
+    package init(
         term: Term, previousIndex: LogIndex, previousTerm: Term, leaderCommit: LogIndex, entries: [Entry] = [],
         round: UInt64 = 0, previousChecksum: UInt64 = 0
     ) {
@@ -112,24 +112,24 @@ public struct AppendEntries: Hashable, Sendable {
 }
 
 /// The response to `AppendEntries` and `InstallSnapshot`.
-public struct AppendEntriesResult: Hashable, Sendable {
-    public var term: Term
+package struct AppendEntriesResult: Hashable, Sendable {
+    package var term: Term
     /// Zero on success. On rejection, the previous index that did not match.
-    public var rejected: LogIndex
+    package var rejected: LogIndex
     /// On success, the index of the last durable entry that is known to match the leader's log. On rejection, the last
     /// index that may match.
-    public var lastLogIndex: LogIndex
+    package var lastLogIndex: LogIndex
     /// On success, the newest heartbeat round that the follower has received. On rejection, the round of the rejected
     /// message. Zero if there is none.
-    public var round: UInt64
+    package var round: UInt64
     /// How long the follower promises not to vote for another node, starting when it receives `round`.
-    public var promise: Duration
+    package var promise: Duration
     /// The data directory of the follower. The receiver takes it from the connection's greeting.
-    public var directory: DirectoryID?
+    package var directory: DirectoryID?
     /// An addition to dqlite's Raft.
-    public var report = DataReport()
+    package var report = DataReport()
 
-    public init(
+    package init(
         term: Term, rejected: LogIndex = .zero, lastLogIndex: LogIndex, round: UInt64 = 0, promise: Duration = .zero,
         directory: DirectoryID? = nil
     ) {
@@ -144,26 +144,26 @@ public struct AppendEntriesResult: Hashable, Sendable {
 
 /// A snapshot for a node that needs entries which the leader's log no longer has (paper, figure 13). The databases are
 /// sent separately.
-public struct InstallSnapshot: Hashable, Sendable {
-    public var term: Term
-    public var snapshot: SnapshotMetadata
+package struct InstallSnapshot: Hashable, Sendable {
+    package var term: Term
+    package var snapshot: SnapshotMetadata
 
-    public init(term: Term, snapshot: SnapshotMetadata) {
+    package init(term: Term, snapshot: SnapshotMetadata) {
         self.term = term
         self.snapshot = snapshot
     }
 }
 
 /// The log position and the configuration of a snapshot.
-public struct SnapshotMetadata: Hashable, Sendable {
+package struct SnapshotMetadata: Hashable, Sendable {
     /// The index of the last entry that the snapshot includes.
-    public var index: LogIndex
-    public var term: Term
+    package var index: LogIndex
+    package var term: Term
     /// The configuration in use at that entry, and its index.
-    public var configuration: Configuration
-    public var configurationIndex: LogIndex
+    package var configuration: Configuration
+    package var configurationIndex: LogIndex
 
-    public init(index: LogIndex, term: Term, configuration: Configuration, configurationIndex: LogIndex) {
+    package init(index: LogIndex, term: Term, configuration: Configuration, configurationIndex: LogIndex) {
         self.index = index
         self.term = term
         self.configuration = configuration
@@ -172,13 +172,13 @@ public struct SnapshotMetadata: Hashable, Sendable {
 }
 
 /// The leader's request to start an election immediately (thesis 3.10).
-public struct TimeoutNow: Hashable, Sendable {
-    public var term: Term
+package struct TimeoutNow: Hashable, Sendable {
+    package var term: Term
     /// The index of the last entry in the leader's log.
-    public var lastLogIndex: LogIndex
-    public var lastLogTerm: Term
+    package var lastLogIndex: LogIndex
+    package var lastLogTerm: Term
 
-    public init(term: Term, lastLogIndex: LogIndex, lastLogTerm: Term) {
+    package init(term: Term, lastLogIndex: LogIndex, lastLogTerm: Term) {
         self.term = term
         self.lastLogIndex = lastLogIndex
         self.lastLogTerm = lastLogTerm

@@ -1,11 +1,12 @@
 /// The ID of a node in Raft. Zero is not a valid ID.
-public struct NodeID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
-    public var rawValue: UInt64
+@usableFromInline
+package struct NodeID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+    @usableFromInline package var rawValue: UInt64
 
-    @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
-    @inlinable public init(_ value: UInt64) { self.rawValue = value }
+    @inlinable package init(rawValue: UInt64) { self.rawValue = rawValue }
+    @inlinable package init(_ value: UInt64) { self.rawValue = value }
 
-    @inlinable public static func < (one: Self, other: Self) -> Bool { one.rawValue < other.rawValue }
+    @inlinable package static func < (one: Self, other: Self) -> Bool { one.rawValue < other.rawValue }
 
-    public var description: String { "\(self.rawValue)" }
+    @usableFromInline package var description: String { "\(self.rawValue)" }
 }

@@ -7,7 +7,7 @@ extension Raft {
     static let electionsLeftToOthers = 3
 
     /// Records that the databases of this node are damaged. This lasts until the node restarts.
-    public mutating func databasesDamaged() {
+    package mutating func databasesDamaged() {
         self.checkInvariants()
         defer { self.checkInvariants() }
         self.isDamaged = true
@@ -15,7 +15,7 @@ extension Raft {
     }
 
     /// The healthy voter that could take over from this leader now, or `nil` if there is none.
-    public var healthySuccessor: NodeID? {
+    package var healthySuccessor: NodeID? {
         self.leadership?.peers.filter { self.configuration.isVoter($0.id) && $0.mayLead && self.keepsUp($0) }
             .max { $0.match < $1.match }?.id
     }

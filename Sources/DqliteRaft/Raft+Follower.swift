@@ -194,7 +194,7 @@ extension Raft {
 
     /// Replaces the log with a snapshot that `Ready` offered. Call this when the snapshot is durable and installed, and
     /// the log is empty and starts after it.
-    public mutating func snapshotInstalled(_ snapshot: SnapshotMetadata) {
+    package mutating func snapshotInstalled(_ snapshot: SnapshotMetadata) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         guard snapshot == self.installing else { return }
@@ -212,7 +212,7 @@ extension Raft {
 
     /// Abandons a snapshot that `Ready` offered. Call this if the node could not receive the snapshot, and its log and
     /// databases have not changed.
-    public mutating func snapshotFailed() {
+    package mutating func snapshotFailed() {
         self.checkInvariants()
         defer { self.checkInvariants() }
         self.installing = nil

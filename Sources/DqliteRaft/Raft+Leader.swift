@@ -178,7 +178,7 @@ extension Raft {
 
 extension Raft {
     /// Steps down without transferring leadership to another node.
-    public mutating func resign() {
+    package mutating func resign() {
         self.checkInvariants()
         defer { self.checkInvariants() }
         if self.role == .leader { self.becomeFollower(term: self.term, leader: nil) }

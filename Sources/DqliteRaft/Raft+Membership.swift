@@ -1,5 +1,5 @@
 /// A change to one member of the cluster, or to its version.
-public enum ConfigurationChange: Hashable, Sendable {
+package enum ConfigurationChange: Hashable, Sendable {
     /// Adds a member as a spare.
     case add(NodeID, address: String)
     /// Changes the address of a member.
@@ -28,7 +28,7 @@ public enum ConfigurationChange: Hashable, Sendable {
 extension Raft {
     /// Appends the first configuration of a new cluster, if this node has no entries. Once the entry is durable, this
     /// node can start an election.
-    public mutating func form(_ configuration: Configuration) {
+    package mutating func form(_ configuration: Configuration) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         guard self.log.lastIndex == .zero, self.installing == nil, !self.storageHasFailed else { return }
@@ -42,7 +42,7 @@ extension Raft {
     /// - Returns: The index of the new configuration entry, or `nil` if the member must catch up first. In that case, a
     ///   later `Ready` contains the entry or `failedPromotion`, unless this node loses leadership first.
     @discardableResult
-    public mutating func proposeConfiguration(
+    package mutating func proposeConfiguration(
         _ change: ConfigurationChange, term: Term
     ) throws(RaftError) -> LogIndex? {
         self.checkInvariants()

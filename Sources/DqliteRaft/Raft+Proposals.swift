@@ -7,7 +7,7 @@ extension Raft {
     ///   - term: The term for which the command was created (rule 4).
     /// - Returns: The index of the new entry. It is not committed yet.
     /// - Throws: An error if the command was not proposed.
-    public mutating func propose(_ data: [UInt8], term: Term) throws(RaftError) -> LogIndex {
+    package mutating func propose(_ data: [UInt8], term: Term) throws(RaftError) -> LogIndex {
         try self.propose(data, demand: SpaceDemand(), term: term)
     }
 
@@ -49,7 +49,7 @@ extension Raft {
     ///
     /// - Parameter target: The new leader, or `nil` to choose the voter with the longest matching log, preferably among
     ///   those that have responded recently.
-    public mutating func transferLeadership(to target: NodeID?) throws(RaftError) {
+    package mutating func transferLeadership(to target: NodeID?) throws(RaftError) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         let leadership = try self.requireLeadership()
@@ -64,7 +64,7 @@ extension Raft {
     }
 
     /// The target of the current leadership transfer, or `nil` if there is none.
-    public var transferTarget: NodeID? { self.leadership?.transfer?.target }
+    package var transferTarget: NodeID? { self.leadership?.transfer?.target }
 
     /// Whether this leader has asked the target of its transfer to start an election.
     package var hasSentTimeoutNow: Bool { self.leadership?.transfer?.timeoutNowSent ?? false }

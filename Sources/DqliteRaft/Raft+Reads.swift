@@ -6,7 +6,7 @@ extension Raft {
     /// share a heartbeat round.
     ///
     /// - Parameter context: A value that identifies the read in ``ReadState``.
-    public mutating func readIndex(_ context: UInt64) throws(RaftError) {
+    package mutating func readIndex(_ context: UInt64) throws(RaftError) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         if self.storageHasFailed { throw .storageFailed }
@@ -53,7 +53,7 @@ extension Raft {
     /// A leader has no lease before an entry of its term is committed, or after it has sent TimeoutNow. It also has
     /// none while it is removing itself as a voter, because a single remaining voter can elect itself without asking
     /// other nodes.
-    public var leaseEnd: MonotonicInstant? {
+    package var leaseEnd: MonotonicInstant? {
         guard self.settings.leases, self.hasCommittedInTerm, let leadership = self.leadership,
             self.configuration.isVoter(self.id), !leadership.leaseForfeited
         else { return nil }
@@ -71,7 +71,7 @@ extension Raft {
     ///   - now: The current time. Read the clock after opening the snapshot, because the process may have been paused
     ///     until after the end of the lease (rule 28).
     ///   - applied: The index of the last entry in the snapshot.
-    public func holdsLease(at now: MonotonicInstant, applied: LogIndex) -> Bool {
+    package func holdsLease(at now: MonotonicInstant, applied: LogIndex) -> Bool {
         guard let end = self.leaseEnd else { return false }
         return applied >= self.commitIndex && now < end
     }

@@ -1,7 +1,7 @@
 /// The output of Raft, and the completion of its actions.
 extension Raft {
     /// Returns the actions to perform now. Each action is returned only once. ``Ready`` describes their order.
-    public mutating func ready() -> Ready {
+    package mutating func ready() -> Ready {
         self.checkInvariants()
         defer { self.checkInvariants() }
         var ready = Ready()
@@ -32,7 +32,7 @@ extension Raft {
     }
 
     /// Whether ``ready()`` can run without reading entries from the disk.
-    public var isUpToDateInMemory: Bool {
+    package var isUpToDateInMemory: Bool {
         guard self.applying.delivered.next >= self.log.firstInMemory else { return false }
         return self.leadership?.peers.allSatisfy { peer in
             // A probe also contains the checksum of the previous entry.
@@ -45,7 +45,7 @@ extension Raft {
     ///
     /// This covers the frequent messages: heartbeats, entries that follow the last one, and acknowledgments from
     /// members that keep up.
-    public func isPlain(_ message: Message, from sender: NodeID) -> Bool {
+    package func isPlain(_ message: Message, from sender: NodeID) -> Bool {
         guard message.term == self.term, self.leader != nil, self.isUpToDateInMemory else { return false }
         switch message {
         case .appendEntries(let append):
@@ -115,7 +115,7 @@ extension Raft {
     }
 
     /// Records that all writes up to `number` are durable.
-    public mutating func persisted(through number: UInt64) {
+    package mutating func persisted(through number: UInt64) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         self.writes.durable = max(self.writes.durable, min(number, self.writes.last))
@@ -126,18 +126,18 @@ extension Raft {
     }
 
     /// Records that the state machine has applied all entries up to `index`.
-    public mutating func applied(through index: LogIndex) {
+    package mutating func applied(through index: LogIndex) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         self.applying.applied(through: index)
     }
 
     /// The index of the last entry that is known to be applied.
-    public var appliedIndex: LogIndex { self.applying.applied }
+    package var appliedIndex: LogIndex { self.applying.applied }
 
     /// Records that storage has failed. A leader steps down. The node neither votes nor becomes the leader until it
     /// restarts (rules 20 and 32).
-    public mutating func storageFailed() {
+    package mutating func storageFailed() {
         self.checkInvariants()
         defer { self.checkInvariants() }
         self.storageHasFailed = true

@@ -52,12 +52,12 @@ extension Raft {
 
     /// Whether a peer has acknowledged all entries that the leader has sent it, and needs more from the leader's disk.
     /// See ``RaftSettings/pacesCatchUp``.
-    public var waitsToCatchUp: Bool { self.leadership?.peers.contains { self.waitsToCatchUp($0) } ?? false }
+    package var waitsToCatchUp: Bool { self.leadership?.peers.contains { self.waitsToCatchUp($0) } ?? false }
 
     /// Allows the leader to read more entries from the disk and send them to peers.
     ///
     /// - Parameter factor: The factor by which to multiply ``RaftSettings/maximumCatchUpSize`` for the next messages.
-    public mutating func continueCatchUp(factor: Int = 1) {
+    package mutating func continueCatchUp(factor: Int = 1) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         self.catchUpSent = 0
@@ -130,7 +130,7 @@ extension Raft {
     /// Reports the outcome of sending a snapshot that `Ready` requested.
     ///
     /// If the peer does not catch up, the leader requests another snapshot after some time.
-    public mutating func reportSnapshot(to peer: NodeID, succeeded: Bool) {
+    package mutating func reportSnapshot(to peer: NodeID, succeeded: Bool) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         guard let position = self.leadership?.position(of: peer) else { return }
@@ -146,7 +146,7 @@ extension Raft {
     }
 
     /// The status of the leader's peers, sorted by ID. It is empty if this node is not the leader.
-    public var peers: [PeerStatus] {
+    package var peers: [PeerStatus] {
         self.leadership?.peers.map {
             PeerStatus(
                 id: $0.id, match: $0.match, isRecentlyActive: $0.recentlyActive, needsSnapshot: $0.state == .snapshot,
@@ -157,14 +157,14 @@ extension Raft {
 }
 
 /// The status of a peer, as the leader knows it.
-public struct PeerStatus: Hashable, Sendable {
-    public var id: NodeID
+package struct PeerStatus: Hashable, Sendable {
+    package var id: NodeID
     /// The index of the last entry that is durable on the peer and matches the leader's log.
-    public var match: LogIndex
+    package var match: LogIndex
     /// Whether the peer has responded since the last quorum check.
-    public var isRecentlyActive: Bool
+    package var isRecentlyActive: Bool
     /// Whether the peer needs entries that the leader's log no longer has.
-    public var needsSnapshot: Bool
+    package var needsSnapshot: Bool
     /// Whether the peer has neither damaged nor lost data.
     package var isHealthy: Bool
     /// The start of the newest heartbeat round to which the peer has responded within a lease.

@@ -6,16 +6,16 @@
 extension Raft {
     /// Whether another node has seen the directory of this one in a later state, and this node has not caught up yet.
     /// Until then, it neither votes nor becomes a candidate.
-    public var isRestored: Bool { self.lostState != nil }
+    package var isRestored: Bool { self.lostState != nil }
 
     /// Whether other nodes count the vote of this one, if it is a voter.
-    public var hasValidVote: Bool { self.configuration.isVoter(self.id, in: self.directory) && !self.isRestored }
+    package var hasValidVote: Bool { self.configuration.isVoter(self.id, in: self.directory) && !self.isRestored }
 
     /// Asks the other members what they have seen of this node's directory. Call this while a node that has started may
     /// not vote yet, so that a witness can expose it before a lagging voter elects it.
     ///
     /// The question is a pre-vote, which changes nothing, and which a follower does not count.
-    public mutating func askWitnesses() {
+    package mutating func askWitnesses() {
         self.checkInvariants()
         defer { self.checkInvariants() }
         guard self.role == .follower, !self.storageHasFailed, self.term.rawValue < Self.maximum else { return }

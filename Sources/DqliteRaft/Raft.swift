@@ -6,20 +6,20 @@
 ///
 /// Sources: "In Search of an Understandable Consensus Algorithm" (cited as "paper"), Ongaro's thesis, and the Raft
 /// implementation of C dqlite for behavior that other nodes can see.
-public struct Raft: Sendable {
+package struct Raft: Sendable {
     /// The state from which a node starts.
-    public struct Start: Sendable {
-        public var hardState: HardState
+    package struct Start: Sendable {
+        package var hardState: HardState
         /// The index of the last entry that the state machine has applied. This entry is committed.
-        public var applied: LogIndex
+        package var applied: LogIndex
         /// The last configuration at or before `applied`, if any, and all later ones in the log, sorted by index.
-        public var configurations: [(index: LogIndex, configuration: Configuration)]
+        package var configurations: [(index: LogIndex, configuration: Configuration)]
         /// The data directory of the node.
-        public var directory: DirectoryID?
+        package var directory: DirectoryID?
         /// The longest election timeout that the node promised to leaders before it restarted.
-        public var promise: Duration
+        package var promise: Duration
 
-        public init(
+        package init(
             hardState: HardState = HardState(), applied: LogIndex = .zero,
             configurations: [(index: LogIndex, configuration: Configuration)] = [], directory: DirectoryID? = nil,
             promise: Duration = .zero
@@ -40,9 +40,9 @@ public struct Raft: Sendable {
     /// The maximum number of messages that wait for a durable term and vote. Further messages are dropped.
     static let maximumHeld = 256
 
-    public let id: NodeID
+    package let id: NodeID
     /// The data directory of this node. The node's vote counts only if the configuration names this directory.
-    public let directory: DirectoryID?
+    package let directory: DirectoryID?
     let settings: RaftSettings
     #if PlantedDefects
         package var defects: RaftDefects = []
@@ -55,10 +55,10 @@ public struct Raft: Sendable {
     var membership: Membership
 
     // The volatile state of every node.
-    public internal(set) var role = RaftRole.follower
-    public internal(set) var leader: NodeID?
+    package internal(set) var role = RaftRole.follower
+    package internal(set) var leader: NodeID?
     /// The index of the last entry that is known to be committed.
-    public internal(set) var commitIndex: LogIndex
+    package internal(set) var commitIndex: LogIndex
     var applying: Applying
     /// The latest time that was passed to Raft.
     var now: MonotonicInstant
@@ -87,9 +87,9 @@ public struct Raft: Sendable {
     /// The state in which other nodes have seen this node's directory, or `nil` if it is not known to have lost data.
     var lostState: Sighting?
     /// Whether the databases of this node are damaged.
-    public internal(set) var isDamaged = false
+    package internal(set) var isDamaged = false
     /// Whether the databases are damaged, and the cluster no longer needs the log and the vote of this node.
-    public internal(set) var mayReplaceData = false
+    package internal(set) var mayReplaceData = false
     /// The capacity that this node reports to the leader. Its owner keeps it up to date.
     package var capacity = Capacity()
     /// The newest committed entry that frees disk space. The owner keeps it up to date.
@@ -108,7 +108,7 @@ public struct Raft: Sendable {
     var snapshotsNeeded: [NodeID] = []
     /// The size of the entries that were read from the disk for peers since the last call to
     /// ``continueCatchUp(factor:)``, in bytes.
-    public internal(set) var catchUpSent = 0
+    package internal(set) var catchUpSent = 0
     var catchUpFactor = 1
     var offeredSnapshot: SnapshotMetadata?
     var failedPromotion: RaftError?
@@ -124,7 +124,7 @@ public struct Raft: Sendable {
     ///   - randomness: The generator for random election timeouts. Its numbers must differ between nodes.
     ///   - now: The current time. For at least one election timeout from now, the node votes only if it is the only
     ///     voter, or if a leader has requested the election (rule 28).
-    public init(
+    package init(
         id: NodeID, settings: RaftSettings = RaftSettings(), start: Start, reader: any RaftLogReader,
         randomness: any RandomNumberGenerator & Sendable, now: MonotonicInstant
     ) {
@@ -149,12 +149,12 @@ public struct Raft: Sendable {
 
     // MARK: Status
 
-    public var term: Term { self.hardState.term }
-    public var lastIndex: LogIndex { self.log.lastIndex }
+    package var term: Term { self.hardState.term }
+    package var lastIndex: LogIndex { self.log.lastIndex }
     /// The index of the last entry that is durable in this node's log.
-    public var durableIndex: LogIndex { self.log.durableIndex }
+    package var durableIndex: LogIndex { self.log.durableIndex }
     /// The configuration in use, which is the last one appended.
-    public var configuration: Configuration {
+    package var configuration: Configuration {
         #if PlantedDefects
             if self.defects.contains(.usesCommittedConfiguration),
                 let committed = self.membership.newest(through: self.commitIndex)
@@ -164,7 +164,7 @@ public struct Raft: Sendable {
         #endif
         return self.membership.latest
     }
-    public var configurationIndex: LogIndex { self.membership.latestIndex }
+    package var configurationIndex: LogIndex { self.membership.latestIndex }
     /// Returns the term of an entry, or `nil` if the log does not have it.
     package func term(at index: LogIndex) -> Term? { self.log.term(at: index) }
 
@@ -191,7 +191,7 @@ public struct Raft: Sendable {
 
     /// Advances the time. Leave at least `tickInterval` between two calls. Do not call this more often to make up for
     /// missed ticks.
-    public mutating func tick(now: MonotonicInstant) {
+    package mutating func tick(now: MonotonicInstant) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         self.advance(to: now)
@@ -207,7 +207,7 @@ public struct Raft: Sendable {
 
     /// Records that bytes have arrived from a node. If it is the leader, this resets the election timer, even if no
     /// message is complete yet (rule 31).
-    public mutating func contact(from node: NodeID) {
+    package mutating func contact(from node: NodeID) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         guard node == self.leader, self.role == .follower else { return }
@@ -238,7 +238,7 @@ public struct Raft: Sendable {
     // MARK: Messages
 
     /// Processes a message from another node. Invalid and outdated messages are ignored.
-    public mutating func step(_ message: Message, from sender: NodeID) {
+    package mutating func step(_ message: Message, from sender: NodeID) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         guard sender != self.id, sender.rawValue != 0, self.isPossible(message.term) else { return }

@@ -1,5 +1,5 @@
 /// The reason why Raft rejected a request of its own node. Invalid messages from other nodes are ignored instead.
-public enum RaftError: Error, Hashable, Sendable {
+package enum RaftError: Error, Hashable, Sendable {
     /// This node is not the leader.
     case notLeader(leader: NodeID?)
     /// The request is for a term that is not the current one.

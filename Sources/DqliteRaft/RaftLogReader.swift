@@ -2,7 +2,7 @@
 ///
 /// It contains all entries whose write was acknowledged, except for entries that Raft has truncated since, and for old
 /// entries that a snapshot contains.
-public protocol RaftLogReader: Sendable {
+package protocol RaftLogReader: Sendable {
     /// The index of the first entry. If the log is empty, the index after the last snapshot.
     var firstIndex: LogIndex { get }
     /// The index of the last entry. If the log is empty, the index of the last snapshot.

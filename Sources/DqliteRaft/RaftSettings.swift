@@ -1,47 +1,47 @@
 /// Settings for the timing and the limits of Raft.
-public struct RaftSettings: Hashable, Sendable {
+package struct RaftSettings: Hashable, Sendable {
     /// The time between two ticks.
-    public var tickInterval: Duration = .milliseconds(500)
+    package var tickInterval: Duration = .milliseconds(500)
     /// The minimum election timeout, in ticks. The actual timeouts are random and at most twice as long.
-    public var electionTicks = 6
+    package var electionTicks = 6
     /// The number of ticks between two heartbeats.
-    public var heartbeatTicks = 1
+    package var heartbeatTicks = 1
     /// Whether a leader may serve reads while it holds a lease. Disable leases if the cluster has C nodes, which do not
     /// support heartbeat rounds, or if the speed of the nodes' clocks can differ by more than 10%.
-    public var leases = true
+    package var leases = true
     /// Whether a leader asks only for the promises that its lease needs, so that its followers can replace it sooner.
     package var shortensPromises = false
 
     /// The maximum number of rounds in which a member can catch up. After that, its promotion fails.
-    public var catchUpRounds = 100
+    package var catchUpRounds = 100
     /// The maximum number of ticks in which a member can catch up. After that, its promotion fails.
-    public var catchUpTicks = 100
+    package var catchUpTicks = 100
 
     /// The maximum size of the entries in one message, in bytes. A larger entry is sent alone.
-    public var maximumMessageSize = 1 << 20
+    package var maximumMessageSize = 1 << 20
     /// The maximum size of the entries in one message if they must be read from the disk, in bytes.
-    public var maximumCatchUpSize = 256 << 10
+    package var maximumCatchUpSize = 256 << 10
     /// Whether a peer that needs entries from the disk receives one message at a time. Each further message requires a
     /// call to ``Raft/continueCatchUp(factor:)``.
-    public var pacesCatchUp = false
+    package var pacesCatchUp = false
     /// The maximum number of unacknowledged messages with entries per peer.
-    public var maximumInflightMessages = 64
+    package var maximumInflightMessages = 64
     /// The maximum size of unacknowledged entries per peer, in bytes. One message is always allowed.
-    public var maximumInflightSize = 16 << 20
+    package var maximumInflightSize = 16 << 20
     /// The maximum size of a proposal, in bytes.
-    public var maximumEntrySize = 128 << 20
+    package var maximumEntrySize = 128 << 20
     /// The maximum size of uncommitted proposals, in bytes. One proposal is always allowed.
-    public var maximumUncommittedSize = 256 << 20
+    package var maximumUncommittedSize = 256 << 20
     /// The maximum size of entries that are not durable yet, in bytes. A follower above this limit drops new entries.
-    public var maximumUnstableSize = 256 << 20
+    package var maximumUnstableSize = 256 << 20
     /// The maximum size of committed entries that are being applied, in bytes. One entry is always allowed.
-    public var maximumApplyingSize = 16 << 20
+    package var maximumApplyingSize = 16 << 20
     /// The maximum size of durable entries that stay in memory for slower peers, in bytes.
-    public var maximumCacheSize = 16 << 20
+    package var maximumCacheSize = 16 << 20
     /// The maximum number of reads that wait for a read index.
-    public var maximumWaitingReads = 1 << 16
+    package var maximumWaitingReads = 1 << 16
 
-    public init() {}
+    package init() {}
 
     /// The duration for which a node grants no vote after its last contact with a leader.
     var electionTimeout: Duration { self.tickInterval * self.electionTicks }

@@ -9,42 +9,42 @@
 ///    durable on this node.
 /// 3. Messages may be lost, delayed, duplicated, and reordered. They may be sent while a write is in progress.
 /// 4. Install a snapshot after all earlier writes.
-public struct Ready: Hashable, Sendable {
+package struct Ready: Hashable, Sendable {
     /// The role, the term, and the leader, or `nil` if they have not changed.
-    public var softState: SoftState?
+    package var softState: SoftState?
     /// The write that storage must make durable.
-    public var write: StorageWrite?
+    package var write: StorageWrite?
     /// The messages to send.
-    public var messages: [Envelope] = []
+    package var messages: [Envelope] = []
     /// The entries to apply.
-    public var committedEntries: [Entry] = []
+    package var committedEntries: [Entry] = []
     /// Reads that now have a read index, and reads that have failed.
-    public var readStates: [ReadState] = []
+    package var readStates: [ReadState] = []
     /// Members that need a snapshot. Report the outcome with `Raft.reportSnapshot(to:succeeded:)`.
-    public var snapshotsNeeded: [NodeID] = []
+    package var snapshotsNeeded: [NodeID] = []
     /// A snapshot that the leader offers. Report the outcome with `Raft.snapshotInstalled(_:)` or
     /// `Raft.snapshotFailed()`.
-    public var snapshot: SnapshotMetadata?
+    package var snapshot: SnapshotMetadata?
     /// The reason why a promotion has failed.
-    public var failedPromotion: RaftError?
+    package var failedPromotion: RaftError?
     /// A conflict with the leader about an entry. The node must stop.
-    public var conflict: CommitConflict?
+    package var conflict: CommitConflict?
 
-    public init() {}
+    package init() {}
 
-    public var isEmpty: Bool { self == Ready() }
+    package var isEmpty: Bool { self == Ready() }
 }
 
 /// A committed entry whose term differs in the leader's log, or any entry that has the same term there but other data.
 /// This is impossible unless a node has lost data.
-public struct CommitConflict: Hashable, Sendable, CustomStringConvertible {
-    public var index: LogIndex
+package struct CommitConflict: Hashable, Sendable, CustomStringConvertible {
+    package var index: LogIndex
     /// The term of the entry in this node's log.
-    public var term: Term
+    package var term: Term
     /// The term of the entry in the leader's log.
-    public var leaderTerm: Term
+    package var leaderTerm: Term
 
-    public var description: String {
+    package var description: String {
         let advice = "keep this node's data, and compare it with that of the leader before you remove it"
         if self.term == self.leaderTerm {
             return "entry \(self.index) of term \(self.term) differs from the leader's, so a node has lost data or a "
@@ -56,12 +56,12 @@ public struct CommitConflict: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// The role and the term of a node, and the leader that it follows.
-public struct SoftState: Hashable, Sendable {
-    public var role: RaftRole
-    public var term: Term
-    public var leader: NodeID?
+package struct SoftState: Hashable, Sendable {
+    package var role: RaftRole
+    package var term: Term
+    package var leader: NodeID?
 
-    public init(role: RaftRole, term: Term, leader: NodeID?) {
+    package init(role: RaftRole, term: Term, leader: NodeID?) {
         self.role = role
         self.term = term
         self.leader = leader
@@ -69,7 +69,7 @@ public struct SoftState: Hashable, Sendable {
 }
 
 /// The role of a node (paper, figure 4; pre-candidate: thesis 9.6).
-public enum RaftRole: Hashable, Sendable {
+package enum RaftRole: Hashable, Sendable {
     case follower
     /// The node asks whether it could win an election.
     case preCandidate
@@ -78,17 +78,17 @@ public enum RaftRole: Hashable, Sendable {
 }
 
 /// Changes that storage must make durable.
-public struct StorageWrite: Hashable, Sendable {
+package struct StorageWrite: Hashable, Sendable {
     /// The number of the write. Numbers are consecutive.
-    public var number: UInt64
+    package var number: UInt64
     /// The term and the vote, or `nil` if they have not changed.
-    public var hardState: HardState?
+    package var hardState: HardState?
     /// The index from which to truncate the log before appending `entries`, or `nil` to keep it.
-    public var truncateFrom: LogIndex?
+    package var truncateFrom: LogIndex?
     /// The entries to append.
-    public var entries: [Entry]
+    package var entries: [Entry]
 
-    public init(number: UInt64, hardState: HardState? = nil, truncateFrom: LogIndex? = nil, entries: [Entry] = []) {
+    package init(number: UInt64, hardState: HardState? = nil, truncateFrom: LogIndex? = nil, entries: [Entry] = []) {
         self.number = number
         self.hardState = hardState
         self.truncateFrom = truncateFrom
@@ -97,14 +97,14 @@ public struct StorageWrite: Hashable, Sendable {
 }
 
 /// The outcome of a read-index request.
-public struct ReadState: Hashable, Sendable {
+package struct ReadState: Hashable, Sendable {
     /// The value that was passed to `Raft.readIndex(_:)`.
-    public var context: UInt64
+    package var context: UInt64
     /// The index that must be applied before the read is served, or `nil` if this node has lost leadership. In that
     /// case, send the request to the new leader.
-    public var index: LogIndex?
+    package var index: LogIndex?
 
-    public init(context: UInt64, index: LogIndex?) {
+    package init(context: UInt64, index: LogIndex?) {
         self.context = context
         self.index = index
     }

@@ -1,14 +1,15 @@
 /// A Raft term. Each term has at most one leader.
-public struct Term: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
-    public var rawValue: UInt64
+@usableFromInline
+package struct Term: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+    @usableFromInline package var rawValue: UInt64
 
-    @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
-    @inlinable public init(_ value: UInt64) { self.rawValue = value }
+    @inlinable package init(rawValue: UInt64) { self.rawValue = rawValue }
+    @inlinable package init(_ value: UInt64) { self.rawValue = value }
 
     /// The term before the first election.
-    @inlinable public static var zero: Self { Self(0) }
+    @inlinable package static var zero: Self { Self(0) }
 
-    @inlinable public static func < (one: Self, other: Self) -> Bool { one.rawValue < other.rawValue }
+    @inlinable package static func < (one: Self, other: Self) -> Bool { one.rawValue < other.rawValue }
 
-    public var description: String { "\(self.rawValue)" }
+    @usableFromInline package var description: String { "\(self.rawValue)" }
 }

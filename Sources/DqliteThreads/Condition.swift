@@ -11,11 +11,12 @@
 /// This module's types are public so that the compiler can inline their functions into the hot paths of other modules.
 ///
 /// @unchecked: the pointers never change, and several threads may use a pthread object.
-public final class Condition: @unchecked Sendable {
+@usableFromInline
+package final class Condition: @unchecked Sendable {
     @usableFromInline let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     @usableFromInline let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
 
-    public init() {
+    package init() {
         self.mutex.initialize(to: pthread_mutex_t())
         self.condition.initialize(to: pthread_cond_t())
         pthread_mutex_init(self.mutex, nil)
@@ -38,29 +39,29 @@ public final class Condition: @unchecked Sendable {
         self.mutex.deallocate()
     }
 
-    @inlinable public func lock() { pthread_mutex_lock(self.mutex) }
+    @inlinable package func lock() { pthread_mutex_lock(self.mutex) }
 
-    @inlinable public func unlock() { pthread_mutex_unlock(self.mutex) }
+    @inlinable package func unlock() { pthread_mutex_unlock(self.mutex) }
 
-    @inlinable public func withLock<Result>(_ body: () -> Result) -> Result {
+    @inlinable package func withLock<Result>(_ body: () -> Result) -> Result {
         self.lock()
         defer { self.unlock() }
         return body()
     }
 
     /// Wakes one waiting thread.
-    @inlinable public func signal() { pthread_cond_signal(self.condition) }
+    @inlinable package func signal() { pthread_cond_signal(self.condition) }
 
     /// Wakes all waiting threads.
-    @inlinable public func broadcast() { pthread_cond_broadcast(self.condition) }
+    @inlinable package func broadcast() { pthread_cond_broadcast(self.condition) }
 
     /// Releases the lock, waits for a signal, and acquires the lock again. May return without a signal.
-    @inlinable public func wait() { pthread_cond_wait(self.condition, self.mutex) }
+    @inlinable package func wait() { pthread_cond_wait(self.condition, self.mutex) }
 
     /// Like ``wait()``, but waits for at most `duration`.
     ///
     /// - Returns: `false` if the wait has timed out.
-    public func wait(atMost duration: Duration) -> Bool {
+    @usableFromInline package func wait(atMost duration: Duration) -> Bool {
         guard duration > .zero else { return false }
         let (seconds, attoseconds) = duration.components
         let nanoseconds = Int(attoseconds / 1_000_000_000)

@@ -1,15 +1,16 @@
 /// State that a lock protects, with a way to wait for changes.
 ///
 /// @unchecked: the state is used only under the lock.
-public final class Monitor<State: Sendable>: @unchecked Sendable {
+@usableFromInline
+package final class Monitor<State: Sendable>: @unchecked Sendable {
     @usableFromInline let condition = Condition()
     // The lock prevents overlapping accesses, so Swift does not have to check for them.
     @exclusivity(unchecked) @usableFromInline var state: State
 
-    @inlinable public init(_ state: State) { self.state = state }
+    @inlinable package init(_ state: State) { self.state = state }
 
     /// Runs `body` under the lock. Call ``wake()`` afterwards if other threads wait for the change.
-    @inlinable public func withLock<Result, Failure>(
+    @inlinable package func withLock<Result, Failure>(
         _ body: (inout State) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         self.condition.lock()
@@ -18,7 +19,7 @@ public final class Monitor<State: Sendable>: @unchecked Sendable {
     }
 
     /// Runs `body` under the lock, and again after each ``wake()``, until it returns a result.
-    @inlinable public func wait<Result, Failure>(
+    @inlinable package func wait<Result, Failure>(
         _ body: (inout State) throws(Failure) -> Result?
     ) throws(Failure) -> Result {
         self.condition.lock()
@@ -32,7 +33,7 @@ public final class Monitor<State: Sendable>: @unchecked Sendable {
     /// Like ``wait(_:)``, but waits for at most `duration`.
     ///
     /// - Returns: `nil` if the wait has timed out.
-    @inlinable public func wait<Result>(atMost duration: Duration, _ body: (inout State) -> Result?) -> Result? {
+    @inlinable package func wait<Result>(atMost duration: Duration, _ body: (inout State) -> Result?) -> Result? {
         let end = ContinuousClock.now + duration
         self.condition.lock()
         defer { self.condition.unlock() }
@@ -46,7 +47,7 @@ public final class Monitor<State: Sendable>: @unchecked Sendable {
 
     /// Like ``wait(_:)``, but wakes the other waiting threads after each attempt, because `body` can change the state
     /// even if it returns `nil`.
-    @inlinable public func update<Result, Failure>(
+    @inlinable package func update<Result, Failure>(
         _ body: (inout State) throws(Failure) -> Result?
     ) throws(Failure) -> Result {
         self.condition.lock()
@@ -63,5 +64,5 @@ public final class Monitor<State: Sendable>: @unchecked Sendable {
     }
 
     /// Wakes all waiting threads, which then try again.
-    @inlinable public func wake() { self.condition.broadcast() }
+    @inlinable package func wake() { self.condition.broadcast() }
 }

@@ -11,7 +11,7 @@
 /// - Parameter stackSize: The size of the thread's stack, in bytes. The system provides memory only for the part that
 ///   the thread uses.
 /// - Returns: `false` if the system could not create a thread.
-public func startThread(stackSize: Int = 8 << 20, _ body: @escaping @Sendable () -> Void) -> Bool {
+package func startThread(stackSize: Int = 8 << 20, _ body: @escaping @Sendable () -> Void) -> Bool {
     final class Body {
         let call: @Sendable () -> Void
         init(_ call: @escaping @Sendable () -> Void) { self.call = call }

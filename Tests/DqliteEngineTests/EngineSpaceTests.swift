@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteProtocol
 import DqliteRaft
 import Foundation

@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteRaft
 import DqliteWire
 import LogSimulation
@@ -171,11 +172,11 @@ struct UncheckedFileSystem: LogFileSystem {
     struct File: LogFile {
         let file: any LogFile
         var size: Int { self.file.size }
-        func write(_ buffers: [UnsafeRawBufferPointer], at offset: Int) throws(LogFileError) {
+        func write(_ buffers: [UnsafeRawBufferPointer], at offset: Int) throws(FileError) {
             try self.file.write(buffers, at: offset)
         }
-        func sync() throws(LogFileError) { try self.file.sync() }
-        func read(into memory: UnsafeMutableRawBufferPointer, at offset: Int) throws(LogFileError) {
+        func sync() throws(FileError) { try self.file.sync() }
+        func read(into memory: UnsafeMutableRawBufferPointer, at offset: Int) throws(FileError) {
             try self.file.read(into: memory, at: offset)
             var offset = Segment.headerSize
             while offset + Record.headerSize <= memory.count, memory[offset + 8] != 0 {
@@ -188,16 +189,16 @@ struct UncheckedFileSystem: LogFileSystem {
         }
     }
 
-    func names() throws(LogFileError) -> [String] { try self.disk.names() }
-    func create(_ name: String, size: Int) throws(LogFileError) -> any LogFile {
+    func names() throws(FileError) -> [String] { try self.disk.names() }
+    func create(_ name: String, size: Int) throws(FileError) -> any LogFile {
         try self.disk.create(name, size: size)
     }
-    func open(_ name: String) throws(LogFileError) -> any LogFile {
+    func open(_ name: String) throws(FileError) -> any LogFile {
         let file = try self.disk.open(name)
         return name.hasPrefix("segment-") ? File(file: file) : file
     }
-    func rename(_ name: String, to newName: String) throws(LogFileError) { try self.disk.rename(name, to: newName) }
-    func remove(_ name: String) throws(LogFileError) { try self.disk.remove(name) }
-    func retire(_ name: String) throws(LogFileError) { try self.disk.retire(name) }
-    func sync() throws(LogFileError) { try self.disk.sync() }
+    func rename(_ name: String, to newName: String) throws(FileError) { try self.disk.rename(name, to: newName) }
+    func remove(_ name: String) throws(FileError) { try self.disk.remove(name) }
+    func retire(_ name: String) throws(FileError) { try self.disk.retire(name) }
+    func sync() throws(FileError) { try self.disk.sync() }
 }

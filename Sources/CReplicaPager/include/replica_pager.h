@@ -71,6 +71,9 @@ typedef struct rp_file_calls {
     int (*fsync)(void *context, int fd);
 } rp_file_calls;
 
+/// Returns the calls that a database uses unless they are replaced.
+rp_file_calls rp_system_calls(void);
+
 /// A limit for the total size of the open temporary files of all databases that share this quota.
 typedef struct rp_quota rp_quota;
 

@@ -1,14 +1,7 @@
+import DqliteFiles
 import DqliteProtocol
 import NIOCore
 import NIOPosix
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 extension DqliteConnection {
     /// Sends a SQLite file to this node, which must be the leader, and waits until it is imported.
@@ -72,23 +65,23 @@ private final class ImportedFile: Sendable {
 
     let size: Int
     private let path: String
-    private let descriptor: CInt
-    private let version: [Int]
+    private let file: OpenFile
+    private let status: FileStatus
 
     init(_ path: String) throws(DqliteError) {
-        let descriptor = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
-        guard descriptor >= 0 else { throw Self.failure(path, String(cString: strerror(errno))) }
-        var status = stat()
-        fstat(descriptor, &status)
-        (self.path, self.descriptor, self.size, self.version) = (path, descriptor, Int(status.st_size), status.version)
-        guard status.st_mode & S_IFMT == S_IFREG else { throw Self.failure(path, "it is not a regular file") }
+        do {
+            self.file = try OpenFile(path, .noWait)
+            self.status = try FileStatus(of: self.file)
+        } catch {
+            throw Self.failure(path, error.reason)
+        }
+        (self.path, self.size) = (path, self.status.size)
+        guard self.status.kind == .regular else { throw Self.failure(path, "it is not a regular file") }
         guard try self.read(0..<min(16, self.size)).elementsEqual("SQLite format 3\0".utf8) else {
             throw Self.failure(path, self.size == 0 ? "the file is empty" : "it is not a SQLite database")
         }
         try self.checkIsAtRest()
     }
-
-    deinit { close(self.descriptor) }
 
     func piece(at offset: Int) throws(DqliteError) -> [UInt8] {
         let bytes = try self.read(offset..<min(offset + Self.pieceSize, self.size))
@@ -97,31 +90,22 @@ private final class ImportedFile: Sendable {
     }
 
     private func read(_ range: Range<Int>) throws(DqliteError) -> [UInt8] {
-        var result = 0
-        let bytes = [UInt8](unsafeUninitializedCapacity: range.count) { memory, count in
-            result =
-                range.isEmpty ? 0 : pread(self.descriptor, memory.baseAddress, range.count, off_t(range.lowerBound))
-            count = max(0, result)
-        }
-        guard bytes.count < range.count else { return bytes }
-        throw Self.failure(self.path, result < 0 ? String(cString: strerror(errno)) : "it has become shorter")
+        let bytes: [UInt8]
+        do { bytes = try self.file.bytes(range) } catch { throw Self.failure(self.path, error.reason) }
+        guard bytes.count == range.count else { throw Self.failure(self.path, "it has become shorter") }
+        return bytes
     }
 
     private func checkIsAtRest() throws(DqliteError) {
         // SQLite keeps these files next to the target of a symbolic link.
-        let target = realpath(self.path, nil)
-        defer { free(target) }
-        let base = target.map { String(cString: $0) } ?? self.path
+        let base = (try? Files.resolved(self.path)) ?? self.path
         let isInUse = ["-wal", "-journal"].contains { suffix in
-            let descriptor = open(base + suffix, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
-            guard descriptor >= 0 else { return errno == EACCES }
-            defer { close(descriptor) }
             // A journal that begins with zeros is not in use.
-            var first: UInt8 = 0
-            return pread(descriptor, &first, 1, 0) == 1 && first != 0
+            do throws(FileError) { return try OpenFile(base + suffix, .noWait).bytes(0..<1).first ?? 0 != 0 } catch {
+                return error.isDenied
+            }
         }
-        var status = stat()
-        guard isInUse || fstat(self.descriptor, &status) != 0 || status.version != self.version else { return }
+        guard isInUse || (try? FileStatus(of: self.file).version) != self.status.version else { return }
         throw Self.failure(
             self.path,
             "it is in use, or has changes in its WAL or journal; in sqlite3, run \"VACUUM INTO 'copy.db'\", and import "
@@ -130,17 +114,5 @@ private final class ImportedFile: Sendable {
 
     private static func failure(_ path: String, _ reason: String) -> DqliteError {
         DqliteError(.invalidConfiguration, reason: "cannot import \(path): \(reason)")
-    }
-}
-
-extension stat {
-    /// Values that change when the file is written.
-    fileprivate var version: [Int] {
-        #if canImport(Darwin)
-            let time = self.st_mtimespec
-        #else
-            let time = self.st_mtim
-        #endif
-        return [Int(self.st_size), time.tv_sec, time.tv_nsec]
     }
 }

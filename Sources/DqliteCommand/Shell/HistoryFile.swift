@@ -1,3 +1,5 @@
+import DqliteFiles
+
 #if canImport(Glibc)
     import Glibc
 #elseif canImport(Musl)
@@ -11,35 +13,28 @@ struct HistoryFile {
     /// When a shell starts, the file keeps only its newest lines, up to this number of bytes.
     private static let maximumSize = 256 << 10
 
-    private let descriptor: CInt
+    private let file: OpenFile
 
     /// Opens the file. Returns `nil` if it cannot be both writable and private.
     init?() {
         guard let home = getenv("HOME") else { return nil }
         let path = String(cString: home) + "/.dqlite_history"
-        let descriptor = open(path, O_RDWR | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { return nil }
-        var status = stat()
-        guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_uid == geteuid(),
-            fchmod(descriptor, 0o600) == 0
-        else {
-            close(descriptor)
-            return nil
-        }
-        self.descriptor = descriptor
+        guard let file = try? OpenFile(path, [.create, .append, .noLink]), let status = try? FileStatus(of: file),
+            status.kind == .regular, status.isOwn, (try? file.setPermissions(0o600)) != nil
+        else { return nil }
+        self.file = file
     }
 
     /// Returns the lines, beginning with the oldest one.
     func load() -> [String] {
-        let start = max(0, lseek(self.descriptor, 0, SEEK_END) - off_t(Self.maximumSize))
-        var bytes = [UInt8](repeating: 0, count: Self.maximumSize)
-        let count = max(0, pread(self.descriptor, &bytes, Self.maximumSize, start))
-        let lines = bytes[..<count].split(separator: UInt8(ascii: "\n")).dropFirst(start > 0 ? 1 : 0)
+        let start = max(0, ((try? FileStatus(of: self.file).size) ?? 0) - Self.maximumSize)
+        let bytes = (try? self.file.bytes(start..<start + Self.maximumSize)) ?? []
+        let lines = bytes.split(separator: UInt8(ascii: "\n")).dropFirst(start > 0 ? 1 : 0)
             .map { String(decoding: $0, as: UTF8.self) }
-        if start > 0, ftruncate(self.descriptor, 0) == 0 { self.append(lines.joined(separator: "\n")) }
+        if start > 0, (try? self.file.resize(to: 0)) != nil { self.append(lines.joined(separator: "\n")) }
         return lines
     }
 
     /// Adds a line immediately, so that shells that run at the same time keep each other's lines.
-    func append(_ line: String) { _ = try? StandardStreams.output(Array((line + "\n").utf8), to: self.descriptor) }
+    func append(_ line: String) { _ = try? StandardStreams.output(Array((line + "\n").utf8), to: self.file.descriptor) }
 }

@@ -1,29 +1,19 @@
 import DqliteClient
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
+import DqliteFiles
 
 /// A file or a pipe that a command of the shell reads from start to end.
 final class InputFile: Sendable {
-    private let descriptor: CInt
+    private let file: OpenFile
 
     init(path: String) async throws(ScriptFailure) {
         // Opening a pipe waits for its writer.
-        let (descriptor, number) = await StandardStreams.blocking { (open(path, O_RDONLY | O_CLOEXEC), errno) }
-        guard descriptor >= 0 else { throw ScriptFailure("cannot open the file: \(String(cString: strerror(number)))") }
-        self.descriptor = descriptor
+        let result = await StandardStreams.blocking { Result { () throws(FileError) in try OpenFile(path) } }
+        do { self.file = try result.get() } catch { throw ScriptFailure("cannot open the file: \(error.reason)") }
     }
-
-    deinit { close(self.descriptor) }
 
     /// Returns the next bytes, or none at the end.
     func read() async throws(ScriptFailure) -> [UInt8] {
         if Task.isCancelled { throw ScriptFailure(DqliteError(.cancelled), at: nil) }
-        return try await StandardStreams.input(from: self.descriptor)
+        return try await StandardStreams.input(from: self.file.descriptor)
     }
 }

@@ -1,23 +1,16 @@
+internal import DqliteFiles
 internal import DqliteProtocol
-
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
 
 /// A copy of a database with all its committed changes, in a temporary file.
 ///
 /// The database does not keep anything in memory for the copy, so a client can read the copy slowly. The file is
 /// deleted when the last reference to the copy is released.
-public final class DatabaseCopy: Sendable {
+package final class DatabaseCopy: Sendable {
     /// The name of the database.
-    public let name: String
+    package let name: String
     /// The size in bytes.
-    public let size: Int
-    private let descriptor: CInt
+    package let size: Int
+    private let file: OpenFile
     private let pool: WorkerPool
 
     /// Copies the pages. This may wait for the disk.
@@ -36,20 +29,20 @@ public final class DatabaseCopy: Sendable {
                     + "keeps \(SpaceLedger.marginOfCopies >> 20) MiB in reserve: "
                     + error.text(for: "it", on: "the node"))
         }
-        self.descriptor = try Self.createFile(in: directory)
+        // The engine ignores what a crash leaves behind, because the name has one of SQLite's suffixes.
+        let path = "\(directory)/copy-\(UInt64.random(in: 0 ... .max))-journal"
+        self.file = try EngineError.onDisk(FailureCode.inputOutput) { try OpenFile.temporary(path) }
         var offset = 0
         try snapshot.read { bytes throws(EngineError) in
-            try Self.write(bytes, to: self.descriptor, at: offset)
+            try EngineError.onDisk(FailureCode.inputOutput) { try self.file.write(bytes, at: offset) }
             space.use(bytes.count)
             offset += bytes.count
         }
     }
 
-    deinit { close(self.descriptor) }
-
     /// Reads `count` bytes, or fewer at the end of the file. `completion` is called on a thread of the engine, or on
     /// the calling thread if the engine is closed and the read therefore fails.
-    public func read(
+    package func read(
         at offset: Int, count: Int, completion: @escaping @Sendable (Result<[UInt8], EngineError>) -> Void
     ) {
         let count = max(0, min(count, self.size - offset))
@@ -77,47 +70,16 @@ public final class DatabaseCopy: Sendable {
         }
 
         func runJob() {
-            let bytes = [UInt8](unsafeUninitializedCapacity: self.count) { memory, read in
-                while read < self.count {
-                    let result = pread(
-                        self.copy.descriptor, memory.baseAddress! + read, self.count - read, off_t(self.offset + read))
-                    if result < 0, errno == EINTR { continue }
-                    if result <= 0 { break }
-                    read += result
+            let result = Result { () throws(EngineError) in
+                try EngineError.onDisk(FailureCode.inputOutput) {
+                    let bytes = try self.copy.file.bytes(self.offset..<self.offset + self.count)
+                    guard bytes.count == self.count else {
+                        throw FileError.changed(self.copy.file.path, "it is too short")
+                    }
+                    return bytes
                 }
             }
-            self.completion(bytes.count == self.count ? .success(bytes) : .failure(DatabaseCopy.failure("read")))
+            self.completion(result)
         }
-    }
-
-    // MARK: The file
-
-    /// Creates a file and removes its name, so that the system deletes the file when it is closed. A crash between
-    /// these two steps leaves a file that the engine ignores, because its name has one of SQLite's suffixes.
-    private static func createFile(in directory: String) throws(EngineError) -> CInt {
-        var path = Array("\(directory)/copy-XXXXXX-journal".utf8CString)
-        let descriptor = path.withUnsafeMutableBufferPointer { mkstemps($0.baseAddress!, 8) }
-        guard descriptor >= 0 else { throw self.failure("create") }
-        path.withUnsafeBufferPointer { _ = unlink($0.baseAddress!) }
-        _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-        return descriptor
-    }
-
-    private static func write(_ bytes: UnsafeRawBufferPointer, to descriptor: CInt, at offset: Int) throws(EngineError)
-    {
-        var written = 0
-        while written < bytes.count {
-            let result = pwrite(
-                descriptor, bytes.baseAddress! + written, bytes.count - written, off_t(offset + written))
-            if result < 0, errno == EINTR { continue }
-            guard result > 0 else { throw self.failure("write") }
-            written += result
-        }
-    }
-
-    private static func failure(_ what: String) -> EngineError {
-        EngineError(
-            code: FailureCode.inputOutput,
-            message: "cannot \(what) a temporary file for the copy of a database: \(String(cString: strerror(errno)))")
     }
 }

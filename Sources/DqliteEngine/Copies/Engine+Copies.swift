@@ -8,7 +8,7 @@ extension Engine {
     ///
     /// Fails with `FailureCode.databaseNotFound` (1002) if the database does not exist, and with the errors of a write.
     /// `completion` is called on a thread of the engine.
-    public func deleteDatabase(
+    package func deleteDatabase(
         _ name: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
     ) {
         if self.deleteIfUnavailable(name, completion: completion) { return }
@@ -56,7 +56,7 @@ extension Engine {
     ///
     /// Fails with `FailureCode.databaseNotFound` (1002) if the database does not exist, and with SQLITE_FULL (13) if
     /// the copy would fill the disk.
-    public func copy(
+    package func copy(
         database text: String, completion: @escaping @Sendable (Result<DatabaseCopy, EngineError>) -> Void
     ) {
         let database: Database

@@ -1,14 +1,7 @@
+internal import DqliteFiles
 internal import DqliteProtocol
-public import DqliteRaft
+package import DqliteRaft
 internal import Synchronization
-
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
 
 /// Copies all databases for another node.
 extension Engine {
@@ -23,7 +16,7 @@ extension Engine {
     ///     not block or call the engine.
     /// - Throws: An error if the engine is closed or has not recovered, or if a database is damaged and there is no
     ///   `logStart`.
-    public func beginCopy(
+    package func beginCopy(
         reportingLossesWith logStart: LogIndex? = nil, keepEntries: (LogIndex) -> Void
     ) throws(EngineError) -> EngineCopy {
         let damage = self.damage
@@ -100,7 +93,7 @@ extension Engine {
         guard !state.isRecovering else { return }
         let unneeded = state.checkpoints.filter { !$0.value.needsFile && $0.value.intent <= limit }
         for (key, progress) in unneeded where state.databases[key] == nil {
-            guard access("\(self.directory)/\(key)", F_OK) != 0, errno == ENOENT else { continue }
+            guard Files.obstacle("\(self.directory)/\(key)")?.isMissing == true else { continue }
             state.checkpoints[key] = nil
             state.oldestKnownIndex = max(state.oldestKnownIndex, progress.intent)
         }

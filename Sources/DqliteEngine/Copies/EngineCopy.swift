@@ -1,6 +1,6 @@
 internal import CReplicaPager
 internal import DqliteProtocol
-public import DqliteRaft
+package import DqliteRaft
 internal import Synchronization
 
 /// A Raft snapshot of all databases. It reads and verifies the files while transactions and checkpoints continue.
@@ -12,31 +12,31 @@ internal import Synchronization
 ///
 /// Use the snapshot on one thread at a time. Its methods may wait for the disk. For each file, call ``nextFile()``,
 /// then ``read(into:)`` until it returns 0, then ``endFile()``. Call ``finish()`` at the end.
-public final class EngineCopy: Sendable {
+package final class EngineCopy: Sendable {
     /// A file of the snapshot.
-    public struct File: Hashable, Sendable {
+    package struct File: Hashable, Sendable {
         /// The name of the database.
-        public var name: String
+        package var name: String
         /// The maximum number of bytes to read. Bytes that are added to the file later belong to entries after the
         /// start of the snapshot.
-        public var size: Int
+        package var size: Int
         /// If a snapshot of all databases reports this one as lost: the oldest entry at which a copy may end so that
         /// this node's log can complete it.
         package var oldestUsableCopy: LogIndex?
     }
 
     /// The state of a file that was read.
-    public struct FileEnd: Hashable, Sendable {
+    package struct FileEnd: Hashable, Sendable {
         /// The index of the newest entry whose pages may be among the bytes that were read. That entry is durable in
         /// this node's log.
-        public var intent: LogIndex
+        package var intent: LogIndex
         /// The digest of the database after that entry, or zero if it is not known or the file is not needed.
         /// See also ``CheckpointProgress/lostDigest``.
-        public var digest: UInt64
+        package var digest: UInt64
         /// The encoded list of the definitions on which the schema depends after that entry.
-        public var definitions: [UInt8]
+        package var definitions: [UInt8]
 
-        public init(intent: LogIndex, digest: UInt64 = 0, definitions: [UInt8] = []) {
+        package init(intent: LogIndex, digest: UInt64 = 0, definitions: [UInt8] = []) {
             self.intent = intent
             self.digest = digest
             self.definitions = definitions
@@ -64,9 +64,9 @@ public final class EngineCopy: Sendable {
     private static let pageSize = Int(RP_PAGE_SIZE)
 
     /// The index at which the snapshot starts. All files contain the changes of all entries up to this one.
-    public let start: LogIndex
+    package let start: LogIndex
     /// The total size of the files when the snapshot began, in bytes.
-    public let size: Int
+    package let size: Int
     private let engine: Engine
     private let state: Mutex<State>
     /// The databases of which this node has no good copy.
@@ -94,7 +94,7 @@ public final class EngineCopy: Sendable {
     }
 
     /// Opens the next file, or returns `nil` if there are no more.
-    public func nextFile() throws(EngineError) -> File? {
+    package func nextFile() throws(EngineError) -> File? {
         try self.state.withLock { state throws(EngineError) in
             precondition(state.current == nil, "call endFile() before nextFile()")
             while let name = state.names.popFirst() {
@@ -132,7 +132,7 @@ public final class EngineCopy: Sendable {
     /// Reads the next bytes of the file.
     ///
     /// - Returns: The number of bytes, or 0 at the end of the file.
-    public func read(into memory: UnsafeMutableRawBufferPointer) throws(EngineError) -> Int {
+    package func read(into memory: UnsafeMutableRawBufferPointer) throws(EngineError) -> Int {
         try self.state.withLock { state throws(EngineError) in
             guard let file = state.current else { preconditionFailure("call nextFile() before read(into:)") }
             var count = min(memory.count, file.size - file.offset)
@@ -156,7 +156,7 @@ public final class EngineCopy: Sendable {
     /// Closes the file.
     ///
     /// - Throws: An error if the engine was closed, or if the file may be ahead of this node's log.
-    public func endFile() throws(EngineError) -> FileEnd {
+    package func endFile() throws(EngineError) -> FileEnd {
         let file = self.state.withLock { $0.current.take() }
         guard let file else { preconditionFailure("call nextFile() before endFile()") }
         let end: FileEnd
@@ -177,7 +177,7 @@ public final class EngineCopy: Sendable {
     /// Ends the snapshot.
     ///
     /// - Returns: The index of the newest entry whose pages any file may contain. It is at least ``start``.
-    public func finish() -> LogIndex {
+    package func finish() -> LogIndex {
         self.state.withLock { state in
             precondition(state.current == nil && state.names.isEmpty, "read all files before finish()")
             return state.newestIntent

@@ -1,14 +1,7 @@
+internal import DqliteFiles
 internal import DqliteProtocol
 package import DqliteRaft
 internal import Synchronization
-
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
 
 /// Finds damaged files, and describes the databases for comparisons with other nodes (rule 44).
 extension Engine {
@@ -82,9 +75,9 @@ extension Engine {
         let checkpoints = self.state.withLock { $0.checkpoints }
         if let directory = self.configuration.checksumDirectory {
             // Errors do no harm, because these files are only a cache.
-            mkdir(directory, 0o700)
+            try? Files.makeDirectory(directory)
             for key in (try? Self.files(in: directory)) ?? [] where checkpoints[key] == nil {
-                unlink("\(directory)/\(key)")
+                try? Files.remove("\(directory)/\(key)")
             }
         }
         for (key, recorded) in checkpoints.sorted(by: { $0.key < $1.key }) {

@@ -1,14 +1,7 @@
 internal import CReplicaPager
+internal import DqliteFiles
 internal import DqliteProtocol
 internal import DqliteRaft
-
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
 
 /// The size and the header of a database file.
 package struct DatabaseFile: Sendable {
@@ -20,18 +13,15 @@ package struct DatabaseFile: Sendable {
     /// Examines a file without changing it.
     package init(path: String) throws(EngineError) {
         self.path = path
-        let descriptor = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
-        if descriptor < 0, errno == ENOENT { return }
-        defer { if descriptor >= 0 { close(descriptor) } }
-        var status = stat()
-        guard descriptor >= 0, fstat(descriptor, &status) == 0,
-            pread(descriptor, &self.header, Int(RP_HEADER_SIZE), 0) >= 0
-        else {
-            let (number, reason) = (errno, String(cString: strerror(errno)))
-            if [EACCES, EIO, EISDIR, ESPIPE].contains(number) { throw self.damage("cannot be read: \(reason)") }
-            throw EngineError(code: FailureCode.cannotOpen, message: "cannot read \(path): \(reason)")
+        do {
+            guard let file = try OpenFile.existing(path, .noWait) else { return }
+            let start = try file.bytes(self.header.indices)
+            self.header.replaceSubrange(start.indices, with: start)
+            self.size = try FileStatus(of: file).size
+        } catch {
+            if error.isDamage { throw self.damage("cannot be read: \(error.reason)") }
+            throw EngineError(code: FailureCode.cannotOpen, message: "cannot read \(path): \(error.reason)")
         }
-        self.size = Int(status.st_size)
     }
 
     /// The content of the file of an empty database.
@@ -53,7 +43,7 @@ package struct DatabaseFile: Sendable {
     ///
     /// - Parameter progress: The last checkpoint of the file, or `nil` if the log has no record of one.
     func check(_ progress: CheckpointProgress?) throws(EngineError) {
-        if self.exists, access(self.path, W_OK) != 0, errno == EACCES { throw self.damage("is not writable") }
+        if self.exists, Files.obstacle(to: .write, self.path)?.isDenied == true { throw self.damage("is not writable") }
         guard let progress else {
             if self.hasContent { throw self.damage("was not written by this node, whose log does not know it") }
             return

@@ -157,5 +157,5 @@ extension Engine {
     /// Checks that `name` can be the name of a database file.
     ///
     /// - Throws: SQLITE_CANTOPEN (14) with the reason.
-    public static func checkFileName(_ name: String) throws(EngineError) { try DatabaseName.checkFile(name) }
+    package static func checkFileName(_ name: String) throws(EngineError) { try DatabaseName.checkFile(name) }
 }

@@ -1,4 +1,5 @@
 internal import CSQLite
+internal import DqliteFiles
 internal import DqliteProtocol
 internal import DqliteWire
 
@@ -142,21 +143,16 @@ final class LoadedExtension: @unchecked Sendable {
     }
 
     private static func checksum(of path: String) throws(EngineError) -> UInt64 {
-        let descriptor = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
-        defer { if descriptor >= 0 { close(descriptor) } }
-        var status = stat()
         var checksum = CRC32C()
-        var bytes = [UInt8](repeating: 0, count: 1 << 16)
-        while descriptor >= 0, fstat(descriptor, &status) == 0 {
-            guard status.st_mode & S_IFMT == S_IFREG else {
-                throw Definitions.mistake("cannot load the extension \(path): it is not a regular file")
+        do throws(FileError) {
+            let file = try OpenFile(path, .noWait)
+            guard try FileStatus(of: file).kind == .regular else { throw .changed(path, "it is not a regular file") }
+            while case let bytes = try file.next(1 << 16), !bytes.isEmpty {
+                bytes.withUnsafeBytes { checksum.update($0) }
             }
-            let count = read(descriptor, &bytes, 1 << 16)
-            if count == 0 { return UInt64(checksum.value) }
-            if count < 0 { break }
-            bytes.withUnsafeBytes { checksum.update(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
+        } catch {
+            throw Definitions.mistake("cannot load the extension \(path): \(error.reason)")
         }
-        let reason = String(cString: strerror(errno))
-        throw Definitions.mistake("cannot load the extension \(path): \(reason)")
+        return UInt64(checksum.value)
     }
 }

@@ -82,5 +82,5 @@ extension Engine {
     /// the start of a program, before anything uses SQLite.
     ///
     /// - Returns: `false` if SQLite is already in use. In that case, its memory is not limited.
-    public static func limitMemory(to size: Int) -> Bool { rp_memory_install(Int64(clamping: size)) }
+    package static func limitMemory(to size: Int) -> Bool { rp_memory_install(Int64(clamping: size)) }
 }

@@ -1,4 +1,5 @@
 internal import CSQLite
+internal import DqliteFiles
 internal import DqliteProtocol
 
 extension PlainDatabase {
@@ -54,8 +55,8 @@ extension PlainDatabase {
         let (pages, pageSize) = (try self.number("PRAGMA page_count"), try self.number("PRAGMA page_size"))
         guard pages > 0 else { throw EngineError(code: FailureCode.corrupt, message: "the file is empty") }
         let path = String(cString: sqlite3_db_filename(self.handle, "main"))
-        let size = Self.size(ofFile: path) ?? 0
-        let hasWAL = Self.size(ofFile: path + "-wal") ?? 0 > 0
+        let size = Files.size(of: path) ?? 0
+        let hasWAL = Files.size(of: path + "-wal") ?? 0 > 0
         guard size >= pages * pageSize || (hasWAL && size % pageSize == 0) else {
             throw EngineError(
                 code: FailureCode.corrupt,

@@ -1,13 +1,6 @@
 internal import CSQLite
+internal import DqliteFiles
 internal import DqliteProtocol
-
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
 
 extension PlainDatabase {
     /// Checks a database, and writes a durable copy in the format of a node. Creates no file next to the database.
@@ -24,17 +17,16 @@ extension PlainDatabase {
             try source.copy(to: path, canEvaluateSchema: canEvaluateSchema, hasFormat: hasFormat)
         }
         try Self.enableWAL(in: path, interruption)
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        defer { if descriptor >= 0 { close(descriptor) } }
-        guard descriptor >= 0, fsync(descriptor) == 0 else {
-            throw Self.failure("cannot sync \(path): \(String(cString: strerror(errno)))")
-        }
+        let copy = try EngineError.onDisk { try OpenFile(path) }
+        try EngineError.onDisk { try copy.sync() }
         var checksums = PageChecksums(values: [])
-        var page = [UInt8](repeating: 0, count: 4096)
         while true {
-            let count = pread(descriptor, &page, 4096, off_t(checksums.values.count) * 4096)
-            if count == 0 { return checksums.digest }
-            guard count == 4096, !interruption.isRequested else { throw Self.failure("cannot read the copy \(path)") }
+            let offset = checksums.values.count * 4096
+            let page = try EngineError.onDisk { try copy.bytes(offset..<offset + 4096) }
+            if page.isEmpty { return checksums.digest }
+            guard page.count == 4096, !interruption.isRequested else {
+                throw Self.failure("cannot read the copy \(path)")
+            }
             let number = UInt32(checksums.values.count + 1)
             checksums.values.append(page.withUnsafeBytes { PageChecksums.checksum(of: $0, number: number) })
         }
@@ -72,16 +64,16 @@ extension PlainDatabase {
         func connect(_ path: String, _ options: String) throws(EngineError) -> PlainDatabase {
             try PlainDatabase(path, options: options, interruption: interruption, definitions: definitions)
         }
-        var status = stat()
-        guard stat(file, &status) == 0 else { throw Self.failure(String(cString: strerror(errno))) }
-        guard status.st_mode & S_IFMT == S_IFREG else { throw Self.failure("it is not a regular file") }
-        guard status.st_size > 0 else { throw Self.failure("the file is empty") }
+        let status: FileStatus
+        do { status = try FileStatus(of: file) } catch { throw Self.failure(error.reason) }
+        guard status.kind == .regular else { throw Self.failure("it is not a regular file") }
+        guard status.size > 0 else { throw Self.failure("the file is empty") }
         let locked = try connect(file, "mode=ro&immutable=1")
         defer { withExtendedLifetime(locked) {} }
         let isInWALMode = try locked.lockAndReadMode()
         // The files of a symbolic link are next to its target.
         let path = String(cString: sqlite3_db_filename(locked.handle, "main"))
-        func exists(_ suffix: String) -> Bool { Self.size(ofFile: path + suffix) != nil }
+        func exists(_ suffix: String) -> Bool { Files.size(of: path + suffix) != nil }
         let (hasWAL, hasIndex) = (exists("-wal"), exists("-shm"))
         if hasWAL ? hasIndex : !isInWALMode {
             // Another program may be using the database, so follow SQLite's locks.
@@ -136,7 +128,7 @@ extension PlainDatabase {
             } catch {
                 // Unlike the check, VACUUM also needs the collations and functions that no index uses.
                 guard error.code == UInt64(SQLITE_ERROR) else { throw error }
-                unlink(path)
+                try? Files.remove(path)
             }
         }
         guard hasFormat else {
@@ -152,10 +144,10 @@ extension PlainDatabase {
         let copy = try PlainDatabase(
             path, options: "mode=ro", interruption: self.interruption, definitions: self.definitions)
         guard try copy.number("PRAGMA page_size") != 4096 else { return }
-        defer { unlink(path + ".new") }
+        defer { try? Files.remove(path + ".new") }
         try copy.run("PRAGMA page_size = 4096")
         try copy.run("VACUUM INTO '\(Self.uri(path + ".new"))'")
-        guard rename(path + ".new", path) == 0 else { throw Self.failure(String(cString: strerror(errno))) }
+        try EngineError.onDisk { try Files.rename(path + ".new", to: path) }
     }
 
     private func copyPages(to path: String) throws(EngineError) {

@@ -85,10 +85,4 @@ package final class PlainDatabase {
                 ? "its journal has an unfinished transaction; open it once with sqlite3, which rolls that back"
                 : String(cString: sqlite3_errmsg(self.handle)).replacingControls(with: " "))
     }
-
-    /// Returns the size of a file, or `nil` if it does not exist.
-    package static func size(ofFile path: String) -> Int? {
-        var status = stat()
-        return stat(path, &status) == 0 ? Int(status.st_size) : nil
-    }
 }

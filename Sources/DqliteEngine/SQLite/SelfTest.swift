@@ -1,14 +1,7 @@
 internal import CReplicaPager
 internal import CSQLite
+internal import DqliteFiles
 internal import DqliteProtocol
-
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
 
 /// Replicates a few transactions to a second database and compares the files, before the engine trusts this SQLite
 /// library with real data.
@@ -23,9 +16,8 @@ enum SelfTest {
         defer { for file in scratch { file.remove() } }
         let paths = scratch.map(\.path)
         // These files need not be durable.
-        let calls = rp_file_calls(
-            context: nil, pwrite: { pwrite($1, $2, $3, $4) }, ftruncate: { ftruncate($1, $2) },
-            fdatasync: { _, _ in 0 }, fsync: { _, _ in 0 })
+        var calls = rp_system_calls()
+        (calls.fdatasync, calls.fsync) = ({ _, _ in 0 }, { _, _ in 0 })
         let leader = try Pager(path: paths[0], maximumTransactionPages: 1024, fileCalls: calls)
         defer { _ = leader.close() }
         let follower = try Pager(path: paths[1], maximumTransactionPages: 1024, fileCalls: calls)
@@ -78,14 +70,12 @@ enum SelfTest {
     }
 
     private static func content(of path: String) throws(EngineError) -> [UInt8] {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw self.failure("a checkpoint created no file") }
-        defer { close(descriptor) }
-        var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw self.failure("a file cannot be read") }
-        var bytes = [UInt8](repeating: 0, count: Int(status.st_size))
-        guard read(descriptor, &bytes, bytes.count) == bytes.count else { throw self.failure("a file cannot be read") }
-        return bytes
+        do {
+            let file = try OpenFile(path)
+            return try file.bytes(0..<FileStatus(of: file).size)
+        } catch {
+            throw self.failure(error.isMissing ? "a checkpoint created no file" : "a file cannot be read")
+        }
     }
 
     private static func check(_ code: ResultCode, _ what: String) throws(EngineError) {
@@ -104,23 +94,16 @@ enum SelfTest {
 /// A temporary file, which is in memory if the system supports that.
 private struct ScratchFile {
     let path: String
-    /// The descriptor of the file in memory, or `nil` if the file is on disk.
-    private var descriptor: CInt?
+    /// The file in memory, or `nil` if the file is on disk.
+    private var memory: OpenFile?
 
     init(named name: String, in directory: String) {
         let descriptor = rp_memory_file()
-        let path = "/proc/self/fd/\(descriptor)"
-        if descriptor >= 0, access(path, R_OK | W_OK) == 0 {
-            self.path = path
-            self.descriptor = descriptor
-            return
-        }
-        if descriptor >= 0 { close(descriptor) }
-        self.path = "\(directory)/.dqlite-self-test-\(name)-journal"
-        unlink(self.path)
+        let memory = descriptor < 0 ? nil : OpenFile(descriptor: descriptor, path: "/proc/self/fd/\(descriptor)")
+        if let memory, Files.allows([.read, .write], memory.path) { self.memory = memory }
+        self.path = self.memory?.path ?? "\(directory)/.dqlite-self-test-\(name)-journal"
+        self.remove()
     }
 
-    func remove() {
-        if let descriptor = self.descriptor { close(descriptor) } else { unlink(self.path) }
-    }
+    func remove() { if self.memory == nil { try? Files.remove(self.path) } }
 }

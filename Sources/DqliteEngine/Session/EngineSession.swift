@@ -1,4 +1,4 @@
-public import DqliteProtocol
+package import DqliteProtocol
 internal import DqliteRaft
 internal import DqliteThreads
 internal import Synchronization
@@ -9,7 +9,7 @@ internal import Synchronization
 ///
 /// This object passes events to a ``SessionStateMachine``, which decides when the ``StatementRunner`` continues, and on
 /// which thread.
-public final class EngineSession: Sendable {
+package final class EngineSession: Sendable {
     private struct State: Sendable {
         var machine: Machine
         /// The time of the next alarm, or `nil` if none is set.
@@ -89,7 +89,7 @@ public final class EngineSession: Sendable {
     ///   - isCurrent: Whether this node's data is known to be recent enough for the request, so that the node need not
     ///     prove that it is still the leader.
     ///   - sink: Receives the response.
-    public func run(
+    package func run(
         _ kind: RequestKind, revision: UInt8, request: any RequestBytes, timeout: Duration?,
         requiresTransaction: Bool = false, isCurrent: Bool = false, sink: any ResponseSink
     ) {
@@ -167,7 +167,7 @@ public final class EngineSession: Sendable {
     }
 
     /// Whether the session was closed and accepts no more requests.
-    public var isOver: Bool { self.state.withLock { $0.machine.isClosing || $0.endCheck != nil } }
+    package var isOver: Bool { self.state.withLock { $0.machine.isClosing || $0.endCheck != nil } }
 
     /// The error for requests if the session is over because its database was damaged, or `nil` if it was not. Even
     /// after the repair, the client has to open another session.
@@ -185,7 +185,7 @@ public final class EngineSession: Sendable {
     }
 
     /// Continues a result that its sink has paused. Does nothing if no result is paused. May be called from any thread.
-    public func resume() {
+    package func resume() {
         self.act {
             // Count under the lock. Otherwise, one call could prevent a pause, and also end the next one.
             self.resumes.increment()
@@ -196,14 +196,14 @@ public final class EngineSession: Sendable {
     /// Ends the running operation soon with SQLITE_INTERRUPT (9), even if it is waiting or paused. An operation that
     /// only waits for its commit continues. If no operation is running, this does nothing, and the next one is not
     /// affected. May be called from any thread.
-    public func interrupt() {
+    package func interrupt() {
         self.act { $0.interrupt() }
         self.endWait(because: .interrupted)
     }
 
     /// Interrupts the running operation, rolls back, and closes the session. `completion` is called on a thread of the
     /// engine when this is done. After that, the sink is no longer called. May be called repeatedly.
-    public func close(completion: @escaping @Sendable () -> Void) { self.close(because: .closing, completion) }
+    package func close(completion: @escaping @Sendable () -> Void) { self.close(because: .closing, completion) }
 
     func close(because reason: StopReason, _ completion: @escaping @Sendable () -> Void) {
         self.whenClosed(completion)

@@ -1,9 +1,9 @@
 internal import CSQLite
-public import DqliteProtocol
+package import DqliteProtocol
 internal import DqliteRaft
 
 /// A query of a caller in the same process that runs on the calling thread. See ``EngineSession/run(_:isCurrent:)``.
-public protocol ImmediateRead {
+package protocol ImmediateRead {
     /// The result of the query.
     associatedtype Rows
 
@@ -32,7 +32,7 @@ extension EngineSession {
     ///   - read: The query.
     ///   - isCurrent: Whether this node's data is known to be recent enough, so that the node needs no lease.
     /// - Returns: The result, or `nil` if the query has to run in another way.
-    public func run<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> Read.Rows? {
+    package func run<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> Read.Rows? {
         self.runInline(read, isCurrent: isCurrent)
     }
 
@@ -65,7 +65,7 @@ extension EngineSession {
     ///   - write: Appends to the response. It is called with a capacity, and with a function that receives at least as
     ///     much memory and returns how many bytes it wrote.
     /// - Returns: `false` if the request has to run in another way. In that case, discard what was written.
-    public func run(
+    package func run(
         _ kind: RequestKind, revision: UInt8, request: UnsafeRawBufferPointer, sizeLimit: Int, isCurrent: Bool,
         write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
     ) -> Bool {

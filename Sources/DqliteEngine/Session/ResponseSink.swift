@@ -1,10 +1,10 @@
-public import DqliteProtocol
+package import DqliteProtocol
 
 /// The memory of a request's body, which the engine retains for as long as necessary.
 ///
 /// The bytes and their address must not change during the lifetime of the value, because parameters are bound without
 /// copying them. Immutable heap storage, such as that of a buffer, is suitable.
-public protocol RequestBytes: Sendable {
+package protocol RequestBytes: Sendable {
     /// Calls `body` with the bytes.
     func withUnsafeBytes<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result
 }
@@ -16,7 +16,7 @@ public protocol RequestBytes: Sendable {
 /// exactly one call of ``result(_:)``, ``statement(_:)``, ``empty()``, ``failure(_:)``, or `endPart(more: false)`.
 /// During a call, the sink may call ``EngineSession/resume()`` and ``EngineSession/interrupt()`` and, once the request
 /// has ended, run the next request.
-public protocol ResponseSink: RowSink {
+package protocol ResponseSink: RowSink {
     /// Ends Exec or ExecSQL.
     func result(_ response: ResultResponse)
     /// Ends Prepare.
@@ -28,7 +28,7 @@ public protocol ResponseSink: RowSink {
 }
 
 /// Receives the rows of a result in parts.
-public protocol RowSink: AnyObject, Sendable {
+package protocol RowSink: AnyObject, Sendable {
     /// The maximum size of the next part, in bytes. The engine reads this before each part.
     var partLimit: Int { get }
     /// Appends to the current part. `body` receives at least `capacity` bytes of memory, and returns how many it wrote.

@@ -1,10 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
+import DqliteFiles
 
 /// The folder with the scheduled backups of one cluster, which its nodes may share. The methods block on disk I/O.
 ///
@@ -47,16 +41,15 @@ package struct BackupFolder: Sendable {
 
     /// Returns the complete backups, with the oldest one first.
     func backups() throws -> [BackupName] {
-        guard try SnapshotFiles.exists(self.path) else { return [] }
+        guard try Files.exists(self.path) else { return [] }
         return try self.folders().compactMap { BackupName($0) }.sorted()
-            .filter { try SnapshotFiles.exists("\(self.path)/\($0)/\(Self.list)") }
+            .filter { try Files.exists("\(self.path)/\($0)/\(Self.list)") }
     }
 
     /// Returns the names of the subfolders, without symbolic links.
     private func folders() throws -> [String] {
-        try SnapshotFiles.textNames(in: self.path).filter { name in
-            var status = stat()
-            return lstat(self.path + "/" + name, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+        try Files.names(in: self.path).filter {
+            (try? FileStatus(of: self.path + "/" + $0, followsLink: false))?.kind == .directory
         }
     }
 
@@ -64,54 +57,41 @@ package struct BackupFolder: Sendable {
 
     /// Creates the folder if necessary, and locks it.
     ///
-    /// - Returns: A descriptor for ``unlock(_:)``, or `nil` if another node has the lock.
-    func lock() throws -> CInt? {
-        for path in [self.directory, self.path] { try Self.makeDirectory(path) }
-        let descriptor = open(self.path + "/lock", O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw Self.failure("create", self.path + "/lock") }
-        if flock(descriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK { return descriptor }
-        close(descriptor)
-        return nil
-    }
-
-    func unlock(_ descriptor: CInt) {
-        // A child process can have a duplicate of the descriptor, which would keep the lock.
-        flock(descriptor, LOCK_UN)
-        close(descriptor)
+    /// - Returns: The file to unlock, or `nil` if another node has the lock.
+    func lock() throws -> OpenFile? {
+        for path in [self.directory, self.path] { try Files.ensureDirectory(path) }
+        let file = try OpenFile(self.path + "/lock", [.create, .noLink])
+        return file.lockIfPossible() ? file : nil
     }
 
     /// Creates ``incomplete``. The copies from a failed attempt stay in it until newer ones replace them.
-    func begin() throws { try Self.makeDirectory(self.incomplete) }
+    func begin() throws { try Files.ensureDirectory(self.incomplete) }
 
     /// Turns ``incomplete`` into a backup of these databases, whose files must be durable.
     func finish(as name: BackupName, databases: [String]) throws {
         let files = databases.map(Self.fileName)
-        for other in Set(try SnapshotFiles.textNames(in: self.incomplete)).subtracting(files) {
-            try SnapshotFiles.removeTree(self.incomplete + "/" + other)
+        for other in Set(try Files.names(in: self.incomplete)).subtracting(files) {
+            try Files.removeTree(self.incomplete + "/" + other)
         }
-        for file in files where try !SnapshotFiles.exists(self.incomplete + "/" + file) {
+        for file in files where try !Files.exists(self.incomplete + "/" + file) {
             throw DqliteNodeError(.backup, "another program has removed \(self.incomplete)/\(file)")
         }
         try Self.writeList(of: databases, in: self.incomplete)
-        try SnapshotFiles.rename(self.incomplete, to: "\(self.path)/\(name)")
-        for path in [self.path, self.directory] { try SnapshotFiles.syncDirectory(path) }
+        try Files.rename(self.incomplete, to: "\(self.path)/\(name)")
+        for path in [self.path, self.directory] { try Files.syncDirectory(path) }
     }
 
     /// Adds the list of the databases to the folder with their files.
     static func writeList(of databases: [String], in folder: String, as name: String = Self.list) throws {
         let lines = databases.map { "\(Self.fileName(of: $0))\t\(Self.escaped($0))\n" }
-        let list = folder + "/" + name
-        let descriptor = try SnapshotFiles.create(list)
-        defer { close(descriptor) }
-        try SnapshotFiles.write(Array(lines.joined().utf8), to: descriptor, path: list)
-        try SnapshotFiles.sync(descriptor, path: list)
-        try SnapshotFiles.syncDirectory(folder)
+        try Files.create(folder + "/" + name, with: Array(lines.joined().utf8))
+        try Files.syncDirectory(folder)
     }
 
     /// Returns the databases of a complete backup, with the paths of their files.
     package static func databases(in folder: String) throws -> [(name: String, path: String)] {
         let list = folder + "/" + Self.list
-        guard let bytes = try SnapshotFiles.read(list, maximumSize: 1 << 30) else {
+        guard let bytes = try Files.read(list, maximumSize: 1 << 30) else {
             throw DqliteNodeError(.backup, "\(list) does not exist, so the folder is not a complete backup")
         }
         let lines = bytes.split(omittingEmptySubsequences: false) { $0 == UInt8(ascii: "\n") }
@@ -124,7 +104,7 @@ package struct BackupFolder: Sendable {
                 throw DqliteNodeError(.backup, "\(list):\(number + 1): the line does not have the form FILE<tab>NAME")
             }
             let path = folder + "/" + String(decoding: fields[0], as: UTF8.self)
-            guard try SnapshotFiles.exists(path) else {
+            guard try Files.exists(path) else {
                 throw DqliteNodeError(.backup, "\(list):\(number + 1): \(path) does not exist")
             }
             return (name, path)
@@ -162,18 +142,18 @@ package struct BackupFolder: Sendable {
                 let folder = self.path + "/" + name
                 if old.contains(name) {
                     // From now on, the folder does not count as a backup, even if the node crashes.
-                    try SnapshotFiles.rename(folder + "/" + Self.list, to: folder + "/" + Self.deletionList)
-                    try SnapshotFiles.syncDirectory(folder)
+                    try Files.rename(folder + "/" + Self.list, to: folder + "/" + Self.deletionList)
+                    try Files.syncDirectory(folder)
                 }
                 if BackupName(name) != nil { return try Self.finishDeleting(folder) }
                 guard let match = name.wholeMatch(of: /(incomplete|abandoned)-([0-9]+)/) else { return }
                 // If the other node is still at work, it must not be able to finish with some of its files missing.
                 let abandoned = "\(self.path)/abandoned-\(match.2)"
                 if folder != abandoned {
-                    try SnapshotFiles.removeTree(abandoned)
-                    try SnapshotFiles.rename(folder, to: abandoned)
+                    try Files.removeTree(abandoned)
+                    try Files.rename(folder, to: abandoned)
                 }
-                try SnapshotFiles.removeTree(abandoned)
+                try Files.removeTree(abandoned)
             }
         }
         for result in results { try result.get() }
@@ -181,23 +161,14 @@ package struct BackupFolder: Sendable {
 
     /// Deletes the files in the deletion list of a folder, if it has one. Other files keep the folder alive.
     private static func finishDeleting(_ folder: String) throws {
-        guard let list = try SnapshotFiles.read(folder + "/" + Self.deletionList, maximumSize: 1 << 30) else { return }
+        guard let list = try Files.read(folder + "/" + Self.deletionList, maximumSize: 1 << 30) else { return }
         let listed = list.split(separator: UInt8(ascii: "\n")).map { line in
             String(decoding: line.prefix { $0 != UInt8(ascii: "\t") }, as: UTF8.self)
         }
-        for file in Set(try SnapshotFiles.textNames(in: folder)).intersection(listed) + [Self.deletionList] {
-            let path = folder + "/" + file
-            guard unlink(path) == 0 || errno == ENOENT else { throw Self.failure("remove", path) }
+        for file in Set(try Files.names(in: folder)).intersection(listed) + [Self.deletionList] {
+            try Files.remove(folder + "/" + file)
         }
-        rmdir(folder)
-    }
-
-    private static func makeDirectory(_ path: String) throws {
-        guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw Self.failure("create", path) }
-    }
-
-    private static func failure(_ what: String, _ path: String) -> DqliteNodeError {
-        DqliteNodeError(.backup, "cannot \(what) \(path): \(lastSystemError())")
+        Files.removeIfEmpty(folder)
     }
 }
 

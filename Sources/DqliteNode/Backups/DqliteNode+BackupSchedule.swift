@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteRaft
 import Logging
 import Synchronization
@@ -60,7 +61,7 @@ extension DqliteNode {
         // A lagging node might not know all databases, and must not keep the lock from the others while it waits.
         try await node.cluster.waitUntilCurrent(atMost: Self.leaderTimeout, retries: true)
         guard let lock = try await Self.blocking({ try folder.lock() }) else { return }
-        defer { folder.unlock(lock) }
+        defer { lock.unlock() }
         guard try await self.isBackupDue(in: folder) else { return }
         let databases = try await self.saveDatabases(of: node, in: folder)
         // Empty backups would replace the ones that have data.

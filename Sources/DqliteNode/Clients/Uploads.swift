@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteMembership
 import DqliteProtocol
 import DqliteThreads
@@ -6,14 +7,6 @@ import Logging
 import NIOCore
 import NIOPosix
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 /// Receives SQLite files in pieces, checks them, and imports each one in a single transaction.
 final class Uploads: Sendable {
@@ -23,11 +16,10 @@ final class Uploads: Sendable {
     private static let idleLimit = Duration.seconds(60)
 
     /// A file that is being received or imported. It is removed with its last reference.
-    private final class File: Sendable {
+    private final class Pending: Sendable {
         /// The first piece, without its content.
         let first: Upload
-        let path: String
-        let descriptor: CInt
+        let handle: OpenFile
         /// The disk space for the missing pieces and for the import.
         let space: SpaceLedger.Reservation
         let interruption = PlainDatabase.Interruption()
@@ -35,20 +27,19 @@ final class Uploads: Sendable {
         let waiters = Mutex<[Completion]>([])
         let outcome = Monitor<Result<Void, EngineError>?>(nil)
 
-        init(_ first: Upload, path: String, space: SpaceLedger.Reservation) throws(SnapshotError) {
-            self.space = space
-            (self.first, self.path, self.descriptor) = (first, path, try SnapshotFiles.create(path))
+        var path: String { self.handle.path }
+
+        init(_ first: Upload, path: String, space: SpaceLedger.Reservation) throws(FileError) {
+            (self.first, self.space, self.handle) = (first, space, try OpenFile(path, .new))
         }
 
         deinit {
-            close(self.descriptor)
-            unlink(self.path)
-            unlink(self.path + ".copy")
+            for path in [self.path, self.path + ".copy"] { try? Files.remove(path) }
         }
     }
 
     /// A file, the offset of its next piece, and the time since which it has been waiting for that.
-    private typealias Reception = (file: File, offset: UInt64, idleSince: ContinuousClock.Instant?)
+    private typealias Reception = (file: Pending, offset: UInt64, idleSince: ContinuousClock.Instant?)
 
     private let directory: String
     private let engines: EngineSlot
@@ -59,7 +50,7 @@ final class Uploads: Sendable {
     /// Removes the files that an earlier process has left in the directory.
     init(in directory: String, engines: EngineSlot, logger: Logger) {
         (self.directory, self.engines, self.logger) = (directory, engines, logger)
-        try? SnapshotFiles.removeTree(directory)
+        try? Files.removeTree(directory)
     }
 
     /// Interrupts the imports, and waits for their threads.
@@ -89,7 +80,7 @@ final class Uploads: Sendable {
     }
 
     private func cancel(_ piece: Upload, _ completion: @escaping Completion) {
-        let (file, waits) = self.files.withLock { files -> (File?, Bool) in
+        let (file, waits) = self.files.withLock { files -> (Pending?, Bool) in
             guard let (file, offset, _) = files[piece.fileID], file.first.name.hasSameBytes(as: piece.name)
             else {
                 return (nil, false)
@@ -106,13 +97,13 @@ final class Uploads: Sendable {
     private static let canceled = EngineError.rejected(FailureCode.interrupted, "the import was canceled")
 
     /// Returns the file if it is complete.
-    private func store(_ piece: Upload) throws(EngineError) -> File? {
+    private func store(_ piece: Upload) throws(EngineError) -> Pending? {
         guard piece.offset < piece.size, piece.size - piece.offset >= piece.content.count, !piece.content.isEmpty else {
             throw .malformed("the piece of an upload is empty, or lies outside of its file")
         }
         if piece.offset == 0 { try self.begin(piece) }
         let end = piece.offset + UInt64(piece.content.count)
-        let file = self.files.withLock { files -> File? in
+        let file = self.files.withLock { files -> Pending? in
             guard let (file, offset, idleSince) = files[piece.fileID], offset == piece.offset, idleSince != nil,
                 file.first.name.hasSameBytes(as: piece.name), file.first.size == piece.size
             else { return nil }
@@ -121,9 +112,7 @@ final class Uploads: Sendable {
         }
         guard let file else { throw Self.unknownUpload }
         do {
-            try piece.content.withUnsafeBytes {
-                try SnapshotFiles.write($0, to: file.descriptor, at: Int(piece.offset), path: file.path)
-            }
+            try file.handle.write(piece.content, at: Int(piece.offset))
         } catch {
             self.end(file)
             throw .rejected(FailureCode.full, "\(error)")
@@ -144,7 +133,7 @@ final class Uploads: Sendable {
         guard piece.size <= EngineConfiguration.largestTransaction else {
             throw .rejected(FailureCode.full, "a running cluster imports files of up to 16 GiB; import into a new one")
         }
-        mkdir(self.directory, 0o700)
+        try? Files.makeDirectory(self.directory)
         // The pages are in this file, in the transaction, in the log, and in a new database at the same time.
         let space: SpaceLedger.Reservation
         do {
@@ -158,11 +147,11 @@ final class Uploads: Sendable {
             guard files.count < Self.maximumCount, files[piece.fileID] == nil else {
                 throw .busy("\(files.count) imports are in progress; try again later")
             }
-            do throws(SnapshotError) {
+            do throws(FileError) {
                 let path = "\(self.directory)/\(UInt64.random(in: 0...UInt64.max))"
-                files[piece.fileID] = (try File(first, path: path, space: space), 0, .now)
+                files[piece.fileID] = (try Pending(first, path: path, space: space), 0, .now)
             } catch {
-                throw .rejected(FailureCode.cannotOpen, error.message)
+                throw .rejected(FailureCode.cannotOpen, error.description)
             }
         }
     }
@@ -180,12 +169,12 @@ final class Uploads: Sendable {
         }
     }
 
-    private func end(_ file: File, _ result: Result<Void, EngineError> = .failure(Uploads.canceled)) {
+    private func end(_ file: Pending, _ result: Result<Void, EngineError> = .failure(Uploads.canceled)) {
         self.files.withLock { $0[file.first.fileID] = nil }
         for waiter in file.waiters.withLock({ exchange(&$0, with: []) }) { waiter(result) }
     }
 
-    private func finish(_ file: File, _ completion: @escaping Completion) {
+    private func finish(_ file: Pending, _ completion: @escaping Completion) {
         let name = file.first.name
         let metadata: Logger.Metadata = ["dqlite.database": "\(name)", "dqlite.bytes": "\(file.first.size)"]
         self.logger.notice("Checking and importing a database", metadata: metadata)

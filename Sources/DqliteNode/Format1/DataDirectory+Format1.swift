@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteLog
 import Logging
 
@@ -17,10 +18,10 @@ extension DataDirectory {
     func prepare(_ node: Greeter.Node, log: LogConfiguration, logger: Logger) throws -> Greeter.Node {
         try self.checkHasNoUnfinishedImport()
         try Format1Conversion(directory: self).run(log, logger: logger)
-        guard try SnapshotFiles.exists(self.secretExemption) else { return node }
+        guard try Files.exists(self.secretExemption) else { return node }
         guard node.needsSecret, node.secret == nil else {
-            try SnapshotFiles.removeTree(self.secretExemption)
-            try SnapshotFiles.syncDirectory(self.path)
+            try Files.removeTree(self.secretExemption)
+            try Files.syncDirectory(self.path)
             return node
         }
         logger.warning(

@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
@@ -26,7 +27,7 @@ struct Format1Conversion {
     var isInterrupted: Bool {
         get throws {
             try !self.directory.hasFormat1
-                && [self.converted, self.replacing, self.moving].contains { try SnapshotFiles.exists($0) }
+                && [self.converted, self.replacing, self.moving].contains { try Files.exists($0) }
         }
     }
 
@@ -36,13 +37,13 @@ struct Format1Conversion {
         do {
             if try self.directory.hasFormat1, let identity = try self.directory.identity() {
                 // The old program restores its identity when it runs, even if a part of its log is already deleted.
-                for copy in [self.replacing, self.moving] where try SnapshotFiles.exists(copy) {
+                for copy in [self.replacing, self.moving] where try Files.exists(copy) {
                     throw DqliteNodeError.damage(
                         .dataDirectory, "an earlier version has run while a part of the log was in \(copy)")
                 }
                 logger.notice(
                     "Converting the data directory from format 1", metadata: ["file.path": "\(self.directory.path)"])
-                if try SnapshotFiles.exists(self.directory.log) {
+                if try Files.exists(self.directory.log) {
                     try self.copyLog(of: NodeID(identity.nodeID), configuration)
                 }
                 try self.step()
@@ -50,14 +51,14 @@ struct Format1Conversion {
                 try self.step()
                 try self.directory.replace(self.directory.identityPath, with: try identity.sealedBytes())
             }
-            if try SnapshotFiles.exists(self.converted) {
+            if try Files.exists(self.converted) {
                 // An earlier process may have replaced the identity without syncing its name.
-                try SnapshotFiles.syncDirectory(self.directory.path)
+                try Files.syncDirectory(self.directory.path)
                 try self.step()
-                try SnapshotFiles.rename(self.converted, to: self.replacing)
+                try Files.rename(self.converted, to: self.replacing)
             }
-            if try SnapshotFiles.exists(self.replacing) { try self.removeOldLog() }
-            if try SnapshotFiles.exists(self.moving) { try self.moveNewLog() }
+            if try Files.exists(self.replacing) { try self.removeOldLog() }
+            if try Files.exists(self.moving) { try self.moveNewLog() }
         } catch {
             throw DqliteNodeError(.dataDirectory, "cannot convert \(self.directory.path) from format 1", error)
         }
@@ -65,7 +66,7 @@ struct Format1Conversion {
 
     private func copyLog(of node: NodeID, _ configuration: LogConfiguration) throws {
         try self.step()
-        try SnapshotFiles.removeTree(self.converted)
+        try Files.removeTree(self.converted)
         var configuration = configuration
         // The entries may come from a node with higher limits.
         configuration.maximumBatchSize = Int(UInt32.max)
@@ -79,7 +80,7 @@ struct Format1Conversion {
             try self.copy(old, to: new, cluster: cluster, batchSize: min(configuration.segmentSize / 4, 8 << 20))
         } catch {
             // If the disk is full, leave the space to the old log.
-            try? SnapshotFiles.removeTree(self.converted)
+            try? Files.removeTree(self.converted)
             throw error
         }
     }
@@ -87,7 +88,7 @@ struct Format1Conversion {
     /// A node that is the only member has to agree with nobody, so its cluster gets an ID of its own.
     private func cluster(of node: NodeID, _ log: Log.Status) throws -> ClusterID {
         let members = try log.configurations.last.map { try Format1.configuration($0.data).servers.map(\.id) }
-        let isAlone = try members == [node] && !SnapshotFiles.exists(self.record)
+        let isAlone = try members == [node] && !Files.exists(self.record)
         return isAlone ? Format1.cluster.recovered() : Format1.cluster
     }
 
@@ -119,8 +120,8 @@ struct Format1Conversion {
     }
 
     private func removeOldLog() throws {
-        try SnapshotFiles.syncDirectory(self.directory.log)
-        if let bytes = try SnapshotFiles.read(self.record, maximumSize: SnapshotInstallation.maximumRecordSize),
+        try Files.syncDirectory(self.directory.log)
+        if let bytes = try Files.read(self.record, maximumSize: SnapshotInstallation.maximumRecordSize),
             // The installation reports a damaged record.
             var record = try? InstallationRecord(sealed: bytes)
         {
@@ -129,27 +130,27 @@ struct Format1Conversion {
             try self.directory.replace(self.record, with: try record.sealedBytes())
         }
         // Format 1 kept temporary copies for other nodes there.
-        try SnapshotFiles.removeTree(self.directory.path + "/outgoing")
-        for name in try SnapshotFiles.textNames(in: self.directory.log) where Self.isOfLog(name) {
+        try Files.removeTree(self.directory.path + "/outgoing")
+        for name in try Files.names(in: self.directory.log) where Self.isOfLog(name) {
             try self.step()
-            try SnapshotFiles.removeTree(self.directory.log + "/" + name)
+            try Files.removeTree(self.directory.log + "/" + name)
         }
-        try SnapshotFiles.syncDirectory(self.directory.log)
+        try Files.syncDirectory(self.directory.log)
         try self.step()
-        try SnapshotFiles.rename(self.replacing, to: self.moving)
+        try Files.rename(self.replacing, to: self.moving)
     }
 
     private func moveNewLog() throws {
-        try SnapshotFiles.syncDirectory(self.directory.log)
-        for name in try SnapshotFiles.textNames(in: self.moving) where name != "lock" {
+        try Files.syncDirectory(self.directory.log)
+        for name in try Files.names(in: self.moving) where name != "lock" {
             try self.step()
-            try SnapshotFiles.rename(self.moving + "/" + name, to: self.directory.log + "/" + name)
+            try Files.rename(self.moving + "/" + name, to: self.directory.log + "/" + name)
         }
-        try SnapshotFiles.syncDirectory(self.directory.log)
-        try SnapshotFiles.syncDirectory(self.moving)
+        try Files.syncDirectory(self.directory.log)
+        try Files.syncDirectory(self.moving)
         try self.step()
-        try SnapshotFiles.removeTree(self.moving)
-        try SnapshotFiles.syncDirectory(self.directory.log)
+        try Files.removeTree(self.moving)
+        try Files.syncDirectory(self.directory.log)
     }
 
     private static func isOfLog(_ name: String) -> Bool {

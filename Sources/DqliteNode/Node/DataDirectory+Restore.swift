@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
@@ -12,7 +13,7 @@ extension DataDirectory {
     func renewIfRestored(_ configuration: DqliteNodeConfiguration, logger: Logger) throws {
         guard configuration.isRestored, var identity = try self.identity() else { return }
         let setting = configuration.name(of: .restored)
-        let stored = try SnapshotFiles.exists(self.log) ? Log.content(ofDirectory: self.log).configurations.last : nil
+        let stored = try Files.exists(self.log) ? Log.content(ofDirectory: self.log).configurations.last : nil
         // No other node could return the vote of an only voter.
         if let members = try stored?.decoded(), members.voters == [NodeID(identity.nodeID)] {
             guard members.servers.count == 1, !configuration.namesOtherNodes else {

@@ -1,17 +1,10 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 /// The data directory of a node. An instance locks the directory until ``unlock()`` is called or the instance is
 /// deallocated.
@@ -19,8 +12,8 @@ import Synchronization
 /// It contains the files `lock` and `identity` and the directories `databases`, `checksums`, and `log`.
 package final class DataDirectory: Sendable {
     let path: String
-    /// The descriptor of the file `lock`, or -1 if a directory that is only read does not contain it.
-    private let lock: CInt
+    /// The file `lock`, or `nil` if a directory that is only read does not contain it.
+    private let lock: OpenFile?
     /// Whether the directory is locked for changes. The mutex also serializes changes to the identity.
     private let isLocked: Mutex<Bool>
 
@@ -34,82 +27,67 @@ package final class DataDirectory: Sendable {
     /// Returns the data directory that contains a path, or `nil` if none does. The path need not exist.
     static func enclosing(_ path: String) -> String? {
         var folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "./"
-        if let resolved = realpath(folder, nil) {
-            folder = String(cString: resolved)
-            free(resolved)
-        } else {
+        guard let resolved = try? Files.resolved(folder) else {
             return folder == "./" ? nil : self.enclosing(String(folder.dropLast()))
         }
+        folder = resolved
         while let slash = folder.lastIndex(of: "/") {
-            if ["lock", "identity", "databases"].allSatisfy({ access("\(folder)/\($0)", F_OK) == 0 }) { return folder }
+            if ["lock", "identity", "databases"].allSatisfy({ Files.isReachable("\(folder)/\($0)") }) { return folder }
             folder = String(folder[..<slash])
         }
         return nil
     }
 
     /// Locks the directory, and creates it if it is missing.
-    init(path: String, sync: (String) throws -> Void = SnapshotFiles.syncDirectory) throws(DqliteNodeError) {
-        guard mkdir(path, 0o700) == 0 || errno == EEXIST else {
+    init(path: String, sync: (String) throws -> Void = Files.syncDirectory) throws(DqliteNodeError) {
+        do { try Files.ensureDirectory(path) } catch {
             // Creating the parents would hide a volume that is not mounted.
-            let advice = errno == ENOENT ? "; create its parent directory, or mount its volume" : ""
-            let reason = lastSystemError()
-            throw DqliteNodeError(.dataDirectory, "cannot create the directory \(path): \(reason)\(advice)")
+            let advice = error.isMissing ? "; create its parent directory, or mount its volume" : ""
+            throw DqliteNodeError(.dataDirectory, "cannot create the directory \(path): \(error.reason)\(advice)")
         }
         // A new name is durable only after its directory is synced. If an administrator has created the data directory,
         // its parent may be closed to the node, or on a read-only file system that has no syncs.
         do {
             try sync(path + "/..")
         } catch {
-            if access(path + "/..", R_OK | W_OK) == 0 { throw DqliteNodeError(.dataDirectory, "\(error)") }
+            if Files.allows([.read, .write], path + "/..") { throw DqliteNodeError(.dataDirectory, "\(error)") }
         }
-        let descriptor = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else {
-            throw DqliteNodeError(.dataDirectory, "cannot use the directory \(path): \(lastSystemError())")
+        let lock: OpenFile
+        do {
+            lock = try OpenFile(path + "/lock", .create)
+            try lock.lock()
+        } catch {
+            if error.isLocked { throw DqliteNodeError(.locked, "the directory \(path) is in use by another node") }
+            throw DqliteNodeError(.dataDirectory, "cannot use the directory \(path): \(error.reason)")
         }
-        // A lock from `flock` belongs to the open file. It therefore also excludes other nodes in this process, and the
-        // system releases it when the process ends.
-        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            let error = errno
-            let reason = lastSystemError()
-            close(descriptor)
-            throw error == EWOULDBLOCK
-                ? DqliteNodeError(.locked, "the directory \(path) is in use by another node")
-                : DqliteNodeError(.dataDirectory, "cannot lock the directory \(path): \(reason)")
-        }
-        self.path = path
-        self.lock = descriptor
+        (self.path, self.lock) = (path, lock)
         self.isLocked = Mutex(true)
     }
 
     /// Opens an existing directory only for reading, and changes nothing in it. No node can start in the directory
     /// while this instance exists.
     package init(reading path: String) throws(DqliteNodeError) {
-        let descriptor = open(path + "/lock", O_RDONLY | O_CLOEXEC)
-        // A copy of the directory may lack this file.
-        guard descriptor >= 0 || errno == ENOENT else {
-            throw DqliteNodeError(.dataDirectory, "cannot read the directory \(path): \(lastSystemError())")
+        let lock: OpenFile?
+        do {
+            // A copy of the directory may lack this file.
+            lock = try OpenFile.existing(path + "/lock")
+            try lock?.lock(shared: true)
+        } catch {
+            throw error.isLocked
+                ? DqliteNodeError(.locked, "a node is running in the directory \(path); stop it first")
+                : DqliteNodeError(.dataDirectory, "cannot read the directory \(path): \(error.reason)")
         }
-        guard descriptor < 0 || flock(descriptor, LOCK_SH | LOCK_NB) == 0 else {
-            close(descriptor)
-            throw DqliteNodeError(.locked, "a node is running in the directory \(path); stop it first")
-        }
-        self.path = path
-        self.lock = descriptor
+        (self.path, self.lock) = (path, lock)
         self.isLocked = Mutex(false)
     }
 
-    deinit {
-        guard self.lock >= 0 else { return }
-        // A child process that is just starting shares the descriptor, so closing it would not release the lock.
-        _ = flock(self.lock, LOCK_UN)
-        close(self.lock)
-    }
+    deinit { self.lock?.unlock() }
 
     /// Lets other nodes use the directory, even if a closing connection still refers to this instance.
     func unlock() {
         self.isLocked.withLock { isLocked in
             isLocked = false
-            _ = flock(self.lock, LOCK_UN)
+            self.lock?.unlock()
         }
     }
 
@@ -117,27 +95,15 @@ package final class DataDirectory: Sendable {
 
     /// Returns the content of the file `identity`, or `nil` if it does not exist.
     func identityBytes() throws(DqliteNodeError) -> [UInt8]? {
-        let descriptor = open(self.identityPath, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else {
-            if errno == ENOENT { return nil }
-            throw self.cannotReadIdentity()
+        let bytes: [UInt8]?
+        do { bytes = try OpenFile.existing(self.identityPath)?.bytes(0..<4096) } catch {
+            let problem = "\(self.identityPath) cannot be read: \(error.reason)"
+            throw error.isDamage ? .damage(.dataDirectory, problem) : DqliteNodeError(.dataDirectory, problem)
         }
-        defer { close(descriptor) }
-        var bytes = [UInt8](repeating: 0, count: 4096)
-        let count = read(descriptor, &bytes, bytes.count)
-        guard count >= 0 else { throw self.cannotReadIdentity() }
-        bytes.removeSubrange(count...)
-        if FileFormat.newer(in: bytes) != nil {
+        if let bytes, FileFormat.newer(in: bytes) != nil {
             throw .newer(.dataDirectory, "\(self.identityPath) was written by a newer version")
         }
         return bytes
-    }
-
-    /// Returns the error for the current `errno`.
-    private func cannotReadIdentity() -> DqliteNodeError {
-        let isDamage = [EACCES, EIO, EISDIR].contains(errno)
-        let problem = "\(self.identityPath) cannot be read: \(lastSystemError())"
-        return isDamage ? .damage(.dataDirectory, problem) : DqliteNodeError(.dataDirectory, problem)
     }
 
     /// Returns the identity of the node to which the directory belongs, or `nil` if the directory is new.
@@ -197,13 +163,13 @@ package final class DataDirectory: Sendable {
 
     /// Throws an error if a directory without an identity contains data.
     func checkIsNew() throws(DqliteNodeError) {
-        if (try? SnapshotFiles.textNames(in: self.log))?.isEmpty == false {
+        if (try? Files.names(in: self.log))?.isEmpty == false {
             if self.isJustRecovered { return }
             throw .damage(.dataDirectory, "\(self.identityPath) is missing, although \(self.log) exists")
         }
         guard let name = self.firstDatabase else { return }
         // Only a node writes checksums.
-        if access(self.checksums + "/" + name, F_OK) == 0 {
+        if Files.isReachable(self.checksums + "/" + name) {
             throw .damage(.dataDirectory, "\(self.identityPath) is missing, and so is \(self.log)")
         }
         throw DqliteNodeError(
@@ -216,26 +182,12 @@ package final class DataDirectory: Sendable {
 
     /// The name of a file among the databases, or `nil` if there are none.
     var firstDatabase: String? {
-        try? SnapshotFiles.textNames(in: self.databases).first { (try? Engine.checkFileName($0)) != nil }
+        try? Files.names(in: self.databases).first { (try? Engine.checkFileName($0)) != nil }
     }
 
-    /// Writes and syncs a temporary file before renaming it, so that a crash leaves either the old file or the new one.
+    /// Durably replaces a file, so that a crash leaves either the old content or the new one.
     func replace(_ file: String, with bytes: [UInt8]) throws(DqliteNodeError) {
-        let temporary = file + ".new"
-        let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else {
-            throw DqliteNodeError(.dataDirectory, "cannot write \(temporary): \(lastSystemError())")
-        }
-        let isWritten = write(descriptor, bytes, bytes.count) == bytes.count && fsync(descriptor) == 0
-        let reason = lastSystemError()
-        close(descriptor)
-        guard isWritten else { throw DqliteNodeError(.dataDirectory, "cannot write \(temporary): \(reason)") }
-        let parent = String(decoding: file.utf8[...(file.utf8.lastIndex(of: UInt8(ascii: "/"))!)], as: UTF8.self)
-        let directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        defer { if directory >= 0 { close(directory) } }
-        guard rename(temporary, file) == 0, directory >= 0, fsync(directory) == 0 else {
-            throw DqliteNodeError(.dataDirectory, "cannot write \(file): \(lastSystemError())")
-        }
+        do { try Files.replace(file, with: bytes) } catch { throw DqliteNodeError(.dataDirectory, "\(error)") }
     }
 }
 
@@ -254,6 +206,3 @@ extension NodeIdentity {
         return configured
     }
 }
-
-/// Returns the description of the current `errno`.
-func lastSystemError() -> String { String(cString: strerror(errno)) }

@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 package import DqliteRaft
@@ -34,7 +35,7 @@ package struct DirectoryReport: Sendable {
         self.address = identity.address
         self.directory = DirectoryID(rawValue: identity.directoryID)
         // If the node was killed during its first start, it may have no log yet.
-        if try SnapshotFiles.exists(directory.log) {
+        if try Files.exists(directory.log) {
             let log: LogContent
             do {
                 log = try Log.content(ofDirectory: directory.log)

@@ -1,16 +1,9 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 extension DqliteNode {
     /// Adds a database to a new data directory. The node becomes the only member of a new cluster, and sends the
@@ -41,8 +34,8 @@ extension DqliteNode {
                 throw DqliteNodeError(.engine, error.message)
             } catch let error as LogError {
                 throw DqliteNodeError(.dataDirectory, "cannot write the log: \(error)")
-            } catch let error as SnapshotError {
-                throw DqliteNodeError(.dataDirectory, error.message)
+            } catch let error as FileError {
+                throw DqliteNodeError(.dataDirectory, error.description)
             }
         }
         return missing.withLock { $0 }
@@ -68,8 +61,8 @@ private struct DatabaseImport {
 
     func run() throws {
         let path = self.configuration.dataDirectory
-        let hadDirectory = (try? SnapshotFiles.exists(path)) != false
-        let hadLock = (try? SnapshotFiles.exists(path + "/lock")) != false
+        let hadDirectory = (try? Files.exists(path)) != false
+        let hadLock = (try? Files.exists(path + "/lock")) != false
         let directory = try DataDirectory(path: path)
         defer { directory.unlock() }
         do {
@@ -82,8 +75,8 @@ private struct DatabaseImport {
                 try self.create(directory)
             }
         } catch {
-            if !hadLock { unlink(path + "/lock") }
-            if !hadDirectory { rmdir(path) }
+            if !hadLock { try? Files.remove(path + "/lock") }
+            if !hadDirectory { Files.removeIfEmpty(path) }
             throw error
         }
     }
@@ -91,11 +84,11 @@ private struct DatabaseImport {
     /// Imports the first database. The directory belongs to a node as soon as it has the identity.
     private func create(_ directory: DataDirectory) throws {
         // A killed import may have moved these before it could move the identity.
-        if try SnapshotFiles.exists(directory.importing + "/identity") {
-            for path in [directory.log, directory.databases] { try SnapshotFiles.removeTree(path) }
+        if try Files.exists(directory.importing + "/identity") {
+            for path in [directory.log, directory.databases] { try Files.removeTree(path) }
         }
         try directory.checkIsNew()
-        guard (try? SnapshotFiles.textNames(in: directory.log))?.isEmpty != false else { throw Self.inUse }
+        guard (try? Files.names(in: directory.log))?.isEmpty != false else { throw Self.inUse }
         try self.staging(in: directory) { copy in
             let new = try DataDirectory(path: directory.importing)
             let identity = try new.setIdentity(
@@ -109,12 +102,12 @@ private struct DatabaseImport {
             var moved: [String] = []
             do {
                 for name in ["/log", "/databases", "/identity"] {
-                    try SnapshotFiles.rename(new.path + name, to: directory.path + name)
+                    try Files.rename(new.path + name, to: directory.path + name)
                     moved.append(directory.path + name)
-                    try SnapshotFiles.syncDirectory(directory.path)
+                    try Files.syncDirectory(directory.path)
                 }
             } catch {
-                for path in moved.reversed() { try? SnapshotFiles.removeTree(path) }
+                for path in moved.reversed() { try? Files.removeTree(path) }
                 throw error
             }
         }
@@ -125,13 +118,13 @@ private struct DatabaseImport {
         let log = try Log(directory: directory.log, configuration: self.configuration.log)
         defer { log.close() }
         guard try log.isPristine ? directory.firstDatabase == nil : log.hasOnlyImports else { throw Self.inUse }
-        if try SnapshotFiles.exists(directory.databases + "/" + self.name) {
+        if try Files.exists(directory.databases + "/" + self.name) {
             let isRecorded = log.status.checkpoints[DatabaseKey(self.name)] != nil
             // A killed import may have left the file without a record.
-            guard try SnapshotFiles.exists(directory.importing), !isRecorded else {
+            guard try Files.exists(directory.importing), !isRecorded else {
                 // An import that was killed just before it cleaned up has left no copy.
-                if try !SnapshotFiles.exists(directory.importing + "/copy") {
-                    try SnapshotFiles.removeTree(directory.importing)
+                if try !Files.exists(directory.importing + "/copy") {
+                    try Files.removeTree(directory.importing)
                 }
                 throw DqliteNodeError(
                     .dataDirectory,
@@ -145,19 +138,19 @@ private struct DatabaseImport {
     /// returns, even if the process is killed.
     private func staging(in directory: DataDirectory, _ body: (Copy) throws -> Void) throws {
         // If a killed import has left the folder, only a successful one may let the node start.
-        let wasUnfinished = try SnapshotFiles.exists(directory.importing)
+        let wasUnfinished = try Files.exists(directory.importing)
         func empty() throws {
-            for name in try SnapshotFiles.textNames(in: directory.importing) {
-                try SnapshotFiles.removeTree(directory.importing + "/" + name)
+            for name in try Files.names(in: directory.importing) {
+                try Files.removeTree(directory.importing + "/" + name)
             }
         }
-        if wasUnfinished { try empty() } else { try SnapshotFiles.makeDirectory(directory.importing) }
+        if wasUnfinished { try empty() } else { try Files.makeDirectory(directory.importing) }
         do {
-            try SnapshotFiles.syncDirectory(directory.path)
+            try Files.syncDirectory(directory.path)
             var copy: Copy = (directory.importing + "/copy", 0, DefinitionRecord())
             // SQLite reports no progress, but it creates the copy only after the check.
-            self.work.follow { [path = copy.path, total = PlainDatabase.size(ofFile: self.file) ?? 0] in
-                PlainDatabase.size(ofFile: path).map { .init(title: "Copying the database", done: $0, total: total) }
+            self.work.follow { [path = copy.path, total = Files.size(of: self.file) ?? 0] in
+                Files.size(of: path).map { .init(title: "Copying the database", done: $0, total: total) }
                     ?? .init(title: "Checking the database")
             }
             let definitions = try self.configuration.definitions.get()
@@ -175,28 +168,28 @@ private struct DatabaseImport {
             try body(copy)
         } catch {
             try? empty()
-            if !wasUnfinished { rmdir(directory.importing) }
+            if !wasUnfinished { Files.removeIfEmpty(directory.importing) }
             throw error
         }
-        try SnapshotFiles.removeTree(directory.importing)
-        try SnapshotFiles.syncDirectory(directory.path)
+        try Files.removeTree(directory.importing)
+        try Files.syncDirectory(directory.path)
     }
 
     /// Moves a file to the databases of a directory, and records it in the log.
     private func install(_ copy: Copy, in directory: DataDirectory, _ log: Log, _ identity: NodeIdentity) throws {
         let path = directory.databases + "/" + self.name
-        if try !SnapshotFiles.exists(directory.databases) { try SnapshotFiles.makeDirectory(directory.databases) }
-        try SnapshotFiles.rename(copy.path, to: path)
+        try Files.ensureDirectory(directory.databases)
+        try Files.rename(copy.path, to: path)
         do {
-            try SnapshotFiles.syncDirectory(directory.databases)
-            try SnapshotFiles.syncDirectory(directory.path)
+            try Files.syncDirectory(directory.databases)
+            try Files.syncDirectory(directory.path)
             if log.isPristine { try log.beginWithoutEntries(identity) }
             let progress = CheckpointProgress(
                 intent: Log.importIndex, done: Log.importIndex, needsFile: true, digest: copy.digest,
                 definitions: copy.definitions.bytes)
             try log.saveCheckpoint(of: self.name, progress)
         } catch {
-            unlink(path)
+            try? Files.remove(path)
             throw error
         }
     }
@@ -208,7 +201,7 @@ extension DataDirectory {
 
     /// Throws an error if an import was killed, because the node would serve clients without that database.
     func checkHasNoUnfinishedImport() throws {
-        guard try SnapshotFiles.exists(self.importing) else { return }
+        guard try Files.exists(self.importing) else { return }
         throw DqliteNodeError(
             .dataDirectory,
             "an import into \(self.path) did not finish; run \"dqlite import\" again, or use another data directory")

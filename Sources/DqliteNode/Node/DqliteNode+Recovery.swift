@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
@@ -37,7 +38,7 @@ extension DqliteNode {
             let path = configuration.dataDirectory
             let noNode = DqliteNodeError(.dataDirectory, "\(path) does not belong to a node")
             // Check this first, because locking a missing directory creates it.
-            guard try SnapshotFiles.exists(path + (servers == nil ? "/identity" : "/log")) else { throw noNode }
+            guard try Files.exists(path + (servers == nil ? "/identity" : "/log")) else { throw noNode }
             let directory = try DataDirectory(path: path)
             defer { directory.unlock() }
             let old = try directory.identity()

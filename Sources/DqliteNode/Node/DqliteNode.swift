@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteLogging
 @_exported public import DqliteMembership
@@ -159,7 +160,7 @@ public final class DqliteNode: Service {
     /// Returns the ID of this node.
     private func chooseID(in directory: DataDirectory, last: UInt64?, _ founders: Founders?) async throws -> UInt64 {
         let identity = try await Self.blocking {
-            do throws(SnapshotError) {
+            do throws(FileError) {
                 try directory.finishSettingAside()
             } catch {
                 throw DqliteNodeError(.dataDirectory, "cannot move the damaged files", error)

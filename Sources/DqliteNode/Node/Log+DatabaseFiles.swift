@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteRaft
 
@@ -51,7 +52,7 @@ extension Log {
     /// contains. For each of these databases, returns a progress with which redo applies all of its entries again.
     private func separatedSpellings(in directory: String) throws -> [DatabaseKey: CheckpointProgress] {
         let status = self.status
-        let files = try SnapshotFiles.exists(directory) ? SnapshotFiles.textNames(in: directory) : []
+        let files = try Files.exists(directory) ? Files.names(in: directory) : []
         let keys = Set(status.checkpoints.keys).union(files.map { DatabaseKey($0) })
         var separated: [DatabaseKey: CheckpointProgress] = [:]
         for spellings in Dictionary(grouping: keys, by: \.name).values where spellings.count > 1 {

@@ -1,20 +1,12 @@
 import DqliteEngine
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
+import DqliteFiles
 
 /// A backup that appears at its path only when it is complete and has passed SQLite's integrity check.
 ///
 /// Until then, its name ends with `.partial`. The synchronous methods block on disk I/O.
 package final class PartialFile: Sendable {
     private let path: String
-    private let temporaryPath: String
-    private let descriptor: CInt
+    private let file: OpenFile
 
     /// Creates the file. Replaces an incomplete one that a crash has left behind.
     ///
@@ -25,40 +17,30 @@ package final class PartialFile: Sendable {
         try Self.checkCanReplace(path)
         try Self.checkIsNoOtherFile(path)
         try Self.checkCanReplace(temporaryPath)
-        let descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw Self.failure(path) }
-        do throws(DqliteNodeError) {
-            // Another writer may have renamed or deleted the file after `open`.
-            guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK,
-                Self.isFile(descriptor, at: temporaryPath)
-            else { throw DqliteNodeError(.backup, "another backup is being written to \(path)") }
-            guard ftruncate(descriptor, 0) == 0 else { throw Self.failure(path) }
-        } catch {
-            close(descriptor)
-            throw error
+        let file = try Self.writing(path) { () throws(FileError) in try OpenFile(temporaryPath, [.create, .noLink]) }
+        // Another writer may have renamed or deleted the file since it was opened.
+        guard file.lockIfPossible(), file.isAt(temporaryPath) else {
+            throw DqliteNodeError(.backup, "another backup is being written to \(path)")
         }
-        self.path = path
-        self.temporaryPath = temporaryPath
-        self.descriptor = descriptor
+        try Self.writing(path) { () throws(FileError) in try file.resize(to: 0) }
+        (self.path, self.file) = (path, file)
     }
 
-    deinit { close(self.descriptor) }
-
     /// Deletes the file if it is incomplete. Call this in any case.
-    package func discard() { if Self.isFile(self.descriptor, at: self.temporaryPath) { unlink(self.temporaryPath) } }
+    package func discard() { if self.file.isAt(self.file.path) { try? Files.remove(self.file.path) } }
 
     /// Throws an error if a file of `size` bytes would fill the disk.
     ///
     /// - Returns: The reservation for the file, if it is on the disk of the ledger.
     func reserve(_ size: Int, in space: SpaceLedger?) throws(DqliteNodeError) -> SpaceLedger.Reservation? {
-        if let space, space.covers(self.descriptor) {
+        if let space, space.covers(self.file) {
             do {
                 return try space.reserve(size, leaving: SpaceLedger.marginOfCopies)
             } catch {
                 throw DqliteNodeError(.backup, "cannot write \(self.path): " + error.text(for: "it", on: "the disk"))
             }
         }
-        guard let free = DiskSpace(of: self.descriptor)?.free, free < size + SpaceLedger.marginOfCopies else {
+        guard let free = DiskSpace(of: self.file)?.free, free < size + SpaceLedger.marginOfCopies else {
             return nil
         }
         throw DqliteNodeError(
@@ -66,9 +48,7 @@ package final class PartialFile: Sendable {
     }
 
     package func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DqliteNodeError) {
-        try Self.perform { () throws(SnapshotError) in
-            try SnapshotFiles.write(bytes, to: self.descriptor, at: offset, path: self.path)
-        }
+        try Self.writing(self.path) { () throws(FileError) in try self.file.write(bytes, at: offset) }
     }
 
     /// Checks the content, makes it durable, and moves the file to its path, where it replaces an older database.
@@ -85,19 +65,18 @@ package final class PartialFile: Sendable {
         try await DqliteNode.interruptible { interruption in
             do throws(EngineError) {
                 try PlainDatabase.check(
-                    self.temporaryPath, interruption: interruption, definitions: definitions
+                    self.file.path, interruption: interruption, definitions: definitions
                 ) { recorded?.contains($0.description) ?? true }
             } catch {
                 throw DqliteNodeError(
                     .backup, "the copy has failed its check, so \(self.path) was not written: \(error.message)")
             }
-            try Self.perform { () throws(SnapshotError) in try SnapshotFiles.sync(self.descriptor, path: self.path) }
+            try Self.writing(self.path) { () throws(FileError) in try self.file.sync() }
             try Self.checkCanReplace(self.path)
             if interruption.isRequested { throw CancellationError() }
-            try Self.perform { () throws(SnapshotError) in
-                try SnapshotFiles.rename(self.temporaryPath, to: self.path)
-                let parent = self.path.lastIndex(of: "/").map { String(self.path[...$0]) } ?? "."
-                try SnapshotFiles.syncDirectory(parent)
+            try Self.writing(self.path) { () throws(FileError) in
+                try Files.rename(self.file.path, to: self.path)
+                try Files.syncDirectory(Files.parent(of: self.path))
             }
         }
     }
@@ -113,13 +92,11 @@ package final class PartialFile: Sendable {
 
     /// Throws an error if a file has content, but is no SQLite database.
     private static func checkIsNoOtherFile(_ path: String) throws(DqliteNodeError) {
-        let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
-        if descriptor < 0, errno == ENOENT { return }
-        guard descriptor >= 0 else { throw Self.failure(path) }
-        defer { close(descriptor) }
         let magic = Array("SQLite format 3\0".utf8)
-        var start = [UInt8](repeating: 0, count: magic.count)
-        guard pread(descriptor, &start, magic.count, 0) != 0, start != magic else { return }
+        let start = try Self.writing(path) { () throws(FileError) in
+            try OpenFile.existing(path, [.noLink, .noWait])?.bytes(magic.indices)
+        }
+        guard let start, !start.isEmpty, start != magic else { return }
         throw DqliteNodeError(
             .backup, "cannot write \(path): the file exists, and is no SQLite database; remove it, or use another path")
     }
@@ -127,18 +104,17 @@ package final class PartialFile: Sendable {
     /// Throws an error if a new file at a path would destroy something else than a file, or if SQLite would combine it
     /// with the changes of an older database.
     private static func checkCanReplace(_ path: String) throws(DqliteNodeError) {
-        var status = stat()
-        if lstat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG {
+        if let status = try? FileStatus(of: path, followsLink: false), status.kind != .regular {
             let kind =
-                switch status.st_mode & S_IFMT {
-                case S_IFLNK: "a symbolic link"
-                case S_IFDIR: "a directory"
+                switch status.kind {
+                case .symbolicLink: "a symbolic link"
+                case .directory: "a directory"
                 default: "a pipe, a socket, or a device"
                 }
             throw DqliteNodeError(.backup, "cannot write \(path): it is \(kind); use the path of a regular file")
         }
         // A program that only reads a backup leaves an empty WAL.
-        for other in [path + "-wal", path + "-journal"] where PlainDatabase.size(ofFile: other) ?? 0 > 0 {
+        for other in [path + "-wal", path + "-journal"] where Files.size(of: other) ?? 0 > 0 {
             throw DqliteNodeError(
                 .backup,
                 "cannot write \(path): SQLite would apply \(other) to it, which belongs to an older database; use "
@@ -146,19 +122,10 @@ package final class PartialFile: Sendable {
         }
     }
 
-    private static func perform(_ body: () throws(SnapshotError) -> Void) throws(DqliteNodeError) {
-        do throws(SnapshotError) { try body() } catch { throw DqliteNodeError(.backup, error.message) }
-    }
-
-    private static func failure(_ path: String) -> DqliteNodeError {
-        DqliteNodeError(.backup, "cannot write \(path): \(lastSystemError())")
-    }
-
-    /// Whether the file of a descriptor still has this path.
-    private static func isFile(_ descriptor: CInt, at path: String) -> Bool {
-        var (own, current) = (stat(), stat())
-        return fstat(descriptor, &own) == 0 && lstat(path, &current) == 0 && own.st_ino == current.st_ino
-            && own.st_dev == current.st_dev
+    private static func writing<Value>(_ path: String, _ body: () throws(FileError) -> Value) throws(DqliteNodeError)
+        -> Value
+    {
+        do { return try body() } catch { throw DqliteNodeError(.backup, "cannot write \(path): \(error.reason)") }
     }
 }
 

@@ -1,15 +1,8 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 /// Saves what is intact of the databases of a stopped node as ordinary SQLite files.
 ///
@@ -67,7 +60,7 @@ package struct DirectorySalvage {
         // If the node has stopped while it was moving its files aside, each part is in one of two places.
         func path(of part: String) -> String {
             let moved = directory.moving + "/" + part
-            return (try? SnapshotFiles.exists(moved)) == true ? moved : directory.path + "/" + part
+            return (try? Files.exists(moved)) == true ? moved : directory.path + "/" + part
         }
         var sources = [try StoredData(path: path, directory: directory, work: work)]
         if directory.isRepairing {
@@ -78,20 +71,16 @@ package struct DirectorySalvage {
     }
 
     private static func prepare(_ output: String, outside path: String) throws {
-        let exists = try SnapshotFiles.exists(output)
-        guard try !exists || SnapshotFiles.textNames(in: output).isEmpty else {
+        let exists = try Files.exists(output)
+        guard try !exists || Files.names(in: output).isEmpty else {
             throw DqliteNodeError(.dataDirectory, "\(output) is not empty; name a new directory")
         }
-        func resolved(_ path: String) -> String {
-            guard let real = realpath(path, nil) else { return path }
-            defer { free(real) }
-            return String(cString: real) + "/"
-        }
+        func resolved(_ path: String) -> String { (try? Files.resolved(path) + "/") ?? path }
         let parent = output.replacing(/[^\/]+\/*$/, with: ".")
         guard !resolved(exists ? output : parent).hasPrefix(resolved(path)) else {
             throw DqliteNodeError(.dataDirectory, "\(output) is inside \(path); name a directory outside of it")
         }
-        if !exists { try SnapshotFiles.makeDirectory(output) }
+        if !exists { try Files.makeDirectory(output) }
     }
 
     private mutating func lose(_ line: String) {
@@ -164,9 +153,9 @@ package struct DirectorySalvage {
             return self.report("\(name): the database is deleted or empty")
         }
         let folder = plan.suspicion == nil ? output : output + "/unverified"
-        for path in [output, folder] where try !SnapshotFiles.exists(path) { try SnapshotFiles.makeDirectory(path) }
+        for path in [output, folder] where try !Files.exists(path) { try Files.makeDirectory(path) }
         let (copy, rebuilt, path) = (folder + "/pages.partial", folder + "/rows.partial", "\(folder)/\(name).db")
-        defer { for path in [copy, rebuilt, rebuilt + "-journal"] { try? SnapshotFiles.removeTree(path) } }
+        defer { for path in [copy, rebuilt, rebuilt + "-journal"] { try? Files.removeTree(path) } }
 
         let (image, isLost) = try database.write(plan.checksums, to: copy)
         let lostPages = isLost.count { $0 }
@@ -195,8 +184,8 @@ package struct DirectorySalvage {
             }
         }
         try PageFile(reading: isExact ? copy : rebuilt).sync()
-        try SnapshotFiles.rename(isExact ? copy : rebuilt, to: path)
-        try SnapshotFiles.syncDirectory(folder)
+        try Files.rename(isExact ? copy : rebuilt, to: path)
+        try Files.syncDirectory(folder)
 
         self.report("\(name): saved as \(path)" + (plan.index.map { ", at log index \($0)" } ?? ""))
         if let problem = database.fileProblem { self.report("  \(problem)") }

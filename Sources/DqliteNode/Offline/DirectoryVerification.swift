@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
@@ -33,7 +34,7 @@ package struct DirectoryVerification: Sendable {
         self.checkIdentity(of: directory)
         let data = try StoredData(path: { path + "/" + $0 }, directory: directory, work: work)
         // If the node was killed during its first start, it may have no log yet.
-        if try SnapshotFiles.exists(directory.log) || !data.files.isEmpty {
+        if try Files.exists(directory.log) || !data.files.isEmpty {
             self.problems += data.log.problems.map { data.describe($0) }
         }
         do throws(DqliteNodeError) {
@@ -44,7 +45,7 @@ package struct DirectoryVerification: Sendable {
         self.problems += data.problems
         for key in data.databases { try self.check(StoredDatabase(key, in: data)) }
         self.notes += data.systemFiles.map { "\(data.databasesPath)/\($0) is not a database; it was not checked" }
-        if try SnapshotFiles.exists(directory.damaged) {
+        if try Files.exists(directory.damaged) {
             self.notes.append("\(path)/damaged has the files that the node is replacing; they were not checked")
         }
         (self.problems, self.notes) = (self.problems.map(\.printable), self.notes.map(\.printable))
@@ -106,12 +107,12 @@ package struct DirectoryVerification: Sendable {
 
     private mutating func checkIntegrity(of database: StoredDatabase, redo: [StoredData.Change]) throws {
         var (path, temporary) = (database.path, String?.none)
-        defer { if let temporary { try? SnapshotFiles.removeTree(temporary) } }
+        defer { if let temporary { try? Files.removeTree(temporary) } }
         if !redo.isEmpty {
             // The file contains a part of a checkpoint, so complete it in a copy.
             let parent = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
             let folder = "\(parent)/dqlite-verify-\(UInt64.random(in: 0...UInt64.max))"
-            try SnapshotFiles.makeDirectory(folder)
+            try Files.makeDirectory(folder)
             (path, temporary) = (folder + "/copy", folder)
             _ = try database.write(database.found.applying(redo), to: path)
         }
@@ -155,7 +156,7 @@ extension DataDirectory {
     convenience init(examining path: String) throws {
         guard
             try ["identity", "log", "databases", "damaged", "damaged-moving"].contains(where: {
-                try SnapshotFiles.exists(path + "/" + $0)
+                try Files.exists(path + "/" + $0)
             })
         else { throw DqliteNodeError(.dataDirectory, "\(path) is not the data directory of a node") }
         try self.init(reading: path)

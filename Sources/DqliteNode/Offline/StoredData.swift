@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
@@ -49,18 +50,18 @@ struct StoredData {
         (self.logPath, self.databasesPath, self.checksumsPath) = (path("log"), path("databases"), path("checksums"))
         self.log = try LogRemains(directory: self.logPath)
         self.checkpoints = self.log.checkpoints
-        do throws(SnapshotError) {
+        do {
             try self.useSnapshot(in: directory)
         } catch {
-            self.problems.append(error.message)
+            self.problems.append("\(error)")
         }
-        do throws(SnapshotError) {
-            if try SnapshotFiles.exists(self.databasesPath) {
-                self.files = try SnapshotFiles.textNames(in: self.databasesPath)
+        do {
+            if try Files.exists(self.databasesPath) {
+                self.files = try Files.names(in: self.databasesPath)
                     .filter { (try? Engine.checkFileName($0)) != nil }.map { DatabaseKey($0) }
             }
         } catch {
-            self.problems.append(error.message)
+            self.problems.append("\(error)")
         }
         for run in self.log.runs.indices where !self.isSnapshot { try self.readChanges(in: run) }
         let unknown = self.files.filter { self.checkpoints[$0] == nil && self.changes[$0] == nil }
@@ -80,7 +81,7 @@ struct StoredData {
     /// The databases that have a file, a checkpoint record, or entries.
     var databases: [DatabaseKey] { Set(self.files + self.checkpoints.keys + self.changes.keys).sorted() }
 
-    private mutating func useSnapshot(in directory: DataDirectory) throws(SnapshotError) {
+    private mutating func useSnapshot(in directory: DataDirectory) throws {
         guard let snapshot = try SnapshotInstallation.unfinished(in: directory) else { return }
         let index = snapshot.metadata.index
         guard index > self.lastIndex || (index == self.lastIndex && index == self.log.runs.last?.previousIndex) else {
@@ -88,7 +89,7 @@ struct StoredData {
         }
         self.isSnapshot = true
         let received = directory.installing + SnapshotInstallation.files
-        if try SnapshotFiles.exists(received) { self.databasesPath = received }
+        if try Files.exists(received) { self.databasesPath = received }
         self.checkpoints = [:]
         for database in snapshot.databases {
             self.checkpoints[DatabaseKey(database.name)] = CheckpointProgress(

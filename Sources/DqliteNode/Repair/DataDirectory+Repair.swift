@@ -1,14 +1,7 @@
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 /// Empties the directory for a fresh copy, and keeps the old files until the node has received it (rule 45).
 extension DataDirectory {
@@ -24,7 +17,7 @@ extension DataDirectory {
     private static let keep = "/keep"
 
     /// Whether the node has set its old files aside, and has not caught up yet.
-    var isRepairing: Bool { access(self.damaged, F_OK) == 0 }
+    var isRepairing: Bool { Files.isReachable(self.damaged) }
 
     /// The ID that the node had before it set its files aside, or `nil` if it is not known.
     var formerID: UInt64? { try? DataDirectory(reading: self.damaged).identity()?.nodeID }
@@ -39,49 +32,45 @@ extension DataDirectory {
     }
 
     /// Moves the identity and all data into ``damaged``. Blocks on disk I/O.
-    func setAside(_ damage: Damage) throws(SnapshotError) {
+    func setAside(_ damage: Damage) throws(FileError) {
         // Even the data directory may have been removed.
-        for path in [self.path, self.moving] where try !SnapshotFiles.exists(path) {
-            try SnapshotFiles.makeDirectory(path)
-        }
+        for path in [self.path, self.moving] { try Files.ensureDirectory(path) }
         if damage.isDifference {
-            close(try SnapshotFiles.create(self.moving + Self.keep))
-            try SnapshotFiles.syncDirectory(self.moving)
+            _ = try OpenFile(self.moving + Self.keep, .create)
+            try Files.syncDirectory(self.moving)
         }
-        try SnapshotFiles.syncDirectory(self.path)
+        try Files.syncDirectory(self.path)
         try self.finishSettingAside()
     }
 
     /// Finishes ``setAside(_:)`` or ``finishRepair(in:)`` if a crash has interrupted it. Blocks on disk I/O.
-    func finishSettingAside() throws(SnapshotError) {
+    func finishSettingAside() throws(FileError) {
         // Files that cannot be removed must not prevent the start.
-        try? SnapshotFiles.removeTree(self.removing)
-        guard try SnapshotFiles.exists(self.moving) else { return }
+        try? Files.removeTree(self.removing)
+        guard try Files.exists(self.moving) else { return }
         for name in ["/identity", "/log", "/databases", "/checksums", "/installing"] {
             let path = self.path + name
-            guard try SnapshotFiles.exists(path) else { continue }
+            guard try Files.exists(path) else { continue }
             // Moving a directory requires permission to change it.
-            if access(path, R_OK | W_OK) != 0 { chmod(path, 0o700) }
-            try SnapshotFiles.rename(path, to: self.moving + name)
+            if !Files.allows([.read, .write], path) { try? Files.setPermissions(0o700, of: path) }
+            try Files.rename(path, to: self.moving + name)
         }
-        try SnapshotFiles.syncDirectory(self.moving)
-        try SnapshotFiles.syncDirectory(self.path)
+        try Files.syncDirectory(self.moving)
+        try Files.syncDirectory(self.path)
         // If the fresh copy is damaged too, the first files still matter most.
         let target = self.isRepairing ? self.damaged + Self.again : self.damaged
-        try SnapshotFiles.removeTree(target)
-        try SnapshotFiles.rename(self.moving, to: target)
-        try SnapshotFiles.syncDirectory(self.path)
+        try Files.removeTree(target)
+        try Files.rename(self.moving, to: target)
+        try Files.syncDirectory(self.path)
     }
 
     /// Returns the path of a database among the old files, or `nil` if there is none. These files are then never
     /// removed, because they may have its last good copy. Blocks on disk I/O.
-    func keepOldFile(of key: DatabaseKey) throws(SnapshotError) -> String? {
+    func keepOldFile(of key: DatabaseKey) throws(FileError) -> String? {
         let path = "\(self.damaged)/databases/\(key)"
-        guard try SnapshotFiles.exists(path) else { return nil }
-        if try !SnapshotFiles.exists(self.damaged + Self.keep) {
-            close(try SnapshotFiles.create(self.damaged + Self.keep))
-        }
-        try SnapshotFiles.syncDirectory(self.damaged)
+        guard try Files.exists(path) else { return nil }
+        _ = try OpenFile(self.damaged + Self.keep, .create)
+        try Files.syncDirectory(self.damaged)
         return path
     }
 
@@ -90,24 +79,24 @@ extension DataDirectory {
     ///
     /// - Parameter cluster: The cluster with which the node has caught up.
     /// - Returns: The path of the files, or `nil` if they were removed.
-    func finishRepair(in cluster: ClusterID) throws(SnapshotError) -> String? {
+    func finishRepair(in cluster: ClusterID) throws(FileError) -> String? {
         var mustKeep = self.formerCluster != cluster
-        for folder in [self.damaged, self.damaged + Self.again] where try SnapshotFiles.exists(folder + Self.keep) {
+        for folder in [self.damaged, self.damaged + Self.again] where try Files.exists(folder + Self.keep) {
             mustKeep = true
         }
         let kept = mustKeep ? try self.unusedFolderForOldFiles() : nil
         // Rename the files before removing them, because a part of them might no longer name its cluster.
-        try SnapshotFiles.removeTree(self.removing)
-        try SnapshotFiles.rename(self.damaged, to: kept ?? self.removing)
-        try SnapshotFiles.syncDirectory(self.path)
-        try SnapshotFiles.removeTree(self.removing)
+        try Files.removeTree(self.removing)
+        try Files.rename(self.damaged, to: kept ?? self.removing)
+        try Files.syncDirectory(self.path)
+        try Files.removeTree(self.removing)
         return kept
     }
 
     /// Returns a path for files that only an operator may remove. Blocks on disk I/O.
-    func unusedFolderForOldFiles() throws(SnapshotError) -> String {
+    func unusedFolderForOldFiles() throws(FileError) -> String {
         var number = 1
-        while try SnapshotFiles.exists("\(self.path)/differing-\(number)") { number += 1 }
+        while try Files.exists("\(self.path)/differing-\(number)") { number += 1 }
         return "\(self.path)/differing-\(number)"
     }
 
@@ -116,10 +105,11 @@ extension DataDirectory {
     func checkFolders() throws(DqliteNodeError) {
         // A node saves its promise only after it has created the log.
         guard let identity = try self.identity(), identity.promise > 0 else { return }
-        for path in [self.log, self.databases] where access(path, R_OK | W_OK | X_OK) != 0 && errno == EACCES {
-            throw .damage(.dataDirectory, "\(path) cannot be used: \(lastSystemError())")
+        for path in [self.log, self.databases] {
+            guard let obstacle = Files.obstacle(to: .all, path), obstacle.isDenied else { continue }
+            throw .damage(.dataDirectory, "\(path) cannot be used: \(obstacle.reason)")
         }
-        if (try? !SnapshotFiles.exists(self.log) || SnapshotFiles.textNames(in: self.log).isEmpty) == true {
+        if (try? !Files.exists(self.log) || Files.names(in: self.log).isEmpty) == true {
             throw .damage(.dataDirectory, "\(self.log) is missing or empty, although this node has run before")
         }
     }

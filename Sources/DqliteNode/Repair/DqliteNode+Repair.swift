@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 package import DqliteMembership
 import DqliteProtocol
@@ -122,7 +123,7 @@ extension Member {
             self.logger.warning(
                 "This node is repaired; compare its data with the old copy, which it has kept",
                 metadata: ["file.path": "\(kept)"])
-        } catch let error as SnapshotError {
+        } catch let error as FileError {
             self.logger.warning("Cannot remove the damaged files", metadata: ["error": "\(error)"])
         }
     }

@@ -1,14 +1,7 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteRaft
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 /// The file of one database on its way from another node into the folder `databases` (rule 45).
 ///
@@ -23,8 +16,8 @@ struct FetchedFile: Sendable {
 
     init(of key: DatabaseKey, in directory: DataDirectory) throws {
         let path = "\(directory.fetched)/\(UInt64.random(in: 0...UInt64.max))"
-        mkdir(directory.fetched, 0o700)
-        try SnapshotFiles.makeDirectory(path)
+        try Files.ensureDirectory(directory.fetched)
+        try Files.makeDirectory(path)
         (self.key, self.directory, self.folder) = (key, directory, try DataDirectory(reading: path))
     }
 
@@ -33,31 +26,28 @@ struct FetchedFile: Sendable {
     var path: String { "\(self.received)/\(self.key)" }
 
     /// Creates the file of an empty database, instead of receiving one.
-    func createBlank() throws(SnapshotError) {
-        for path in [self.folder.installing, self.received] { mkdir(path, 0o700) }
-        let descriptor = try SnapshotFiles.create(self.path)
-        defer { close(descriptor) }
-        try SnapshotFiles.write(DatabaseFile.blankPage, to: descriptor, path: self.path)
-        try SnapshotFiles.sync(descriptor, path: self.path)
-        try SnapshotFiles.syncDirectory(self.received)
+    func createBlank() throws(FileError) {
+        for path in [self.folder.installing, self.received] { try Files.ensureDirectory(path) }
+        try Files.create(self.path, with: DatabaseFile.blankPage)
+        try Files.syncDirectory(self.received)
     }
 
     /// Durably marks the file as verified, and then saves its record.
     func commit(_ progress: CheckpointProgress, in log: Log) throws {
-        try SnapshotFiles.rename(self.received, to: "\(self.folder.path)/\(progress.folderName)")
+        try Files.rename(self.received, to: "\(self.folder.path)/\(progress.folderName)")
         for path in [self.folder.path, self.directory.fetched, self.directory.path] {
-            try SnapshotFiles.syncDirectory(path)
+            try Files.syncDirectory(path)
         }
         try log.saveCheckpoint(of: self.key.name, progress)
     }
 
     /// Replaces the old file, after ``commit(_:in:)``.
-    func install(_ progress: CheckpointProgress) throws(SnapshotError) {
+    func install(_ progress: CheckpointProgress) throws(FileError) {
         try self.directory.install(self.key.name, from: "\(self.folder.path)/\(progress.folderName)")
     }
 
     /// Removes what is left of the attempt. If that fails, the next start does it.
-    func discard() { try? SnapshotFiles.removeTree(self.folder.path) }
+    func discard() { try? Files.removeTree(self.folder.path) }
 }
 
 extension CheckpointProgress {
@@ -70,10 +60,10 @@ extension DataDirectory {
 
     /// Finishes the replacements of databases that the log has recorded, and removes all other fetched files. Call this
     /// before opening the databases.
-    func finishFetches(recordedIn log: Log) throws(SnapshotError) {
-        guard try SnapshotFiles.exists(self.fetched) else { return }
+    func finishFetches(recordedIn log: Log) throws(FileError) {
+        guard try Files.exists(self.fetched) else { return }
         let checkpoints = log.status.checkpoints
-        func names(in path: String) -> [String] { (try? SnapshotFiles.textNames(in: path)) ?? [] }
+        func names(in path: String) -> [String] { (try? Files.names(in: path)) ?? [] }
         for attempt in names(in: self.fetched).map({ "\(self.fetched)/\($0)" }) {
             for folder in names(in: attempt) {
                 for name in names(in: "\(attempt)/\(folder)") where checkpoints[DatabaseKey(name)]?.folderName == folder
@@ -83,30 +73,30 @@ extension DataDirectory {
             }
         }
         // Files that cannot be removed must not prevent the start.
-        try? SnapshotFiles.removeTree(self.fetched)
+        try? Files.removeTree(self.fetched)
     }
 
-    fileprivate func install(_ name: String, from folder: String) throws(SnapshotError) {
+    fileprivate func install(_ name: String, from folder: String) throws(FileError) {
         let target = "\(self.databases)/\(name)"
-        unlink("\(self.checksums)/\(name)")
+        try? Files.remove("\(self.checksums)/\(name)")
         // The damage may be that the folder is missing, or that a folder has taken the place of the file.
-        if mkdir(self.databases, 0o700) == 0 { try SnapshotFiles.syncDirectory(self.path) }
-        rmdir(target)
-        try SnapshotFiles.rename("\(folder)/\(name)", to: target)
-        try SnapshotFiles.syncDirectory(self.databases)
-        try SnapshotFiles.syncDirectory(folder)
+        if try Files.ensureDirectory(self.databases) { try Files.syncDirectory(self.path) }
+        Files.removeIfEmpty(target)
+        try Files.rename("\(folder)/\(name)", to: target)
+        try Files.syncDirectory(self.databases)
+        try Files.syncDirectory(folder)
     }
 
     /// Moves the file of a database that differs from the other copies into a new folder, and returns its path, or
     /// `nil` if there is no file.
-    func keepDiffering(_ key: DatabaseKey) throws(SnapshotError) -> String? {
-        guard try SnapshotFiles.exists("\(self.databases)/\(key)") else { return nil }
+    func keepDiffering(_ key: DatabaseKey) throws(FileError) -> String? {
+        guard try Files.exists("\(self.databases)/\(key)") else { return nil }
         let folder = try self.unusedFolderForOldFiles()
         // Another repair may choose the same folder at the same time.
-        for path in [folder, folder + "/databases"] { mkdir(path, 0o700) }
-        for path in [folder, self.path] { try SnapshotFiles.syncDirectory(path) }
-        try SnapshotFiles.rename("\(self.databases)/\(key)", to: "\(folder)/databases/\(key)")
-        try SnapshotFiles.syncDirectory(folder + "/databases")
+        for path in [folder, folder + "/databases"] { try Files.ensureDirectory(path) }
+        for path in [folder, self.path] { try Files.syncDirectory(path) }
+        try Files.rename("\(self.databases)/\(key)", to: "\(folder)/databases/\(key)")
+        try Files.syncDirectory(folder + "/databases")
         return "\(folder)/databases/\(key)"
     }
 }

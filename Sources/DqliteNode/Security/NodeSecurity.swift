@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteMembership
 import DqliteProtocol
 import DqliteTransport

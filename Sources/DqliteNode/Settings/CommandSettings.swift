@@ -1,5 +1,5 @@
+import DqliteFiles
 package import DqliteMembership
-import DqliteTransport
 
 /// The parts of a node's settings file with which a command reaches the cluster or its continuous backup.
 ///

@@ -1,4 +1,4 @@
-import DqliteTransport
+import DqliteFiles
 
 /// Finds the memory limit that Linux enforces for this process, for example in a container.
 enum ControlGroup {

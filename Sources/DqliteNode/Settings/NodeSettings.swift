@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteTransport
 package import Logging
 

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteTransport
 import Logging
 
@@ -21,7 +22,7 @@ extension Setting {
         "data-dir", property: "dataDirectory", variable: "DQLITE_DATA", rejectsEmptyVariable: true,
         help: "The directory for the node's data. The node creates it if needed, but not its parent."
     ) { value, settings in
-        let keepsLiteral = value.literal != value.text && SmallFile.exists(value.literal)
+        let keepsLiteral = value.literal != value.text && Files.isReachable(value.literal)
         settings.node.dataDirectory = keepsLiteral ? value.literal : value.text
         guard keepsLiteral else { return }
         settings.warn(

@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteTransport
 
 /// The settings for TLS, permissions, and the secret.
@@ -76,7 +77,7 @@ extension Setting {
     }
 
     private static func secret(inFile value: SettingValue, _ settings: NodeSettings) throws -> [UInt8] {
-        do throws(SmallFile.Failure) {
+        do throws(FileError) {
             return ClusterSecret.withoutLineBreaks(try settings.files.read(value.text, limit: 4096))
         } catch {
             // Omit the path, because it may be the secret itself.

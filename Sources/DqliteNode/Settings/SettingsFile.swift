@@ -1,4 +1,4 @@
-import DqliteTransport
+import DqliteFiles
 
 /// Reads a file with lines of the form `DQLITE_NAME=VALUE`.
 enum SettingsFile {
@@ -19,7 +19,7 @@ enum SettingsFile {
         let literal = String(rest.trimmed)
         var text = self.withoutQuotesAndComment(rest)
         // A secret can contain any character, and an earlier version may have created a directory with this name.
-        if name.hasSuffix("_SECRET") || name == Setting.dataDirectory.variable && SmallFile.exists(literal) {
+        if name.hasSuffix("_SECRET") || name == Setting.dataDirectory.variable && Files.isReachable(literal) {
             text = text ?? literal[...]
         }
         guard let text else {

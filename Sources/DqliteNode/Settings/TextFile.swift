@@ -1,4 +1,4 @@
-import DqliteTransport
+import DqliteFiles
 
 /// Reads a small file that a person has written, with any line ends, in UTF-8 or in UTF-16 with a byte order mark.
 enum TextFile {

@@ -1,16 +1,9 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 /// Stores a snapshot while it is being received. The methods may block on disk I/O, and are not called concurrently.
 protocol SnapshotStorage: Sendable {
@@ -43,7 +36,7 @@ protocol SnapshotStorage: Sendable {
 /// All methods block on disk I/O, and must not be called concurrently. If one throws an error, call ``discard()``.
 final class IncomingSnapshot: SnapshotStorage {
     private struct State {
-        var file: OpenFile?
+        var file: Partial?
         var databases: [SnapshotInstallation.Database] = []
         var names: Set<[UInt8]> = []
         var size = 0
@@ -51,10 +44,9 @@ final class IncomingSnapshot: SnapshotStorage {
         var reservation: SpaceLedger.Reservation?
     }
 
-    private struct OpenFile {
+    private struct Partial {
         let name: String
-        let path: String
-        let descriptor: CInt
+        let handle: OpenFile
         let size: Int
         var offset = 0
         var synced = 0
@@ -90,17 +82,18 @@ final class IncomingSnapshot: SnapshotStorage {
         self.maximumDatabases = maximumDatabases
         self.space = space
         self.step = step
-        guard mkdir(directory.incoming, 0o700) == 0 else {
-            if errno == EEXIST { throw SnapshotError(.rejected, "another snapshot is being received") }
-            throw SnapshotError(.disk, "cannot create \(directory.incoming): \(lastSystemError())")
+        guard try SnapshotError.onDisk({ try Files.ensureDirectory(directory.incoming) }) else {
+            throw SnapshotError(.rejected, "another snapshot is being received")
         }
         do throws(SnapshotError) {
-            // Check this after creating `incoming`, because a finished snapshot moves from `incoming` to `installing`.
-            guard try !SnapshotFiles.exists(directory.installing) else {
-                throw SnapshotError(.rejected, "another snapshot is being installed")
+            try self.change { state in
+                // Check this after creating `incoming`, because a finished snapshot moves from there to `installing`.
+                guard try !Files.exists(directory.installing) else {
+                    throw SnapshotError(.rejected, "another snapshot is being installed")
+                }
+                try Files.makeDirectory(directory.incoming + SnapshotInstallation.files)
+                try self.reserve(Int(clamping: size), in: &state)
             }
-            try SnapshotFiles.makeDirectory(directory.incoming + SnapshotInstallation.files)
-            try self.change { state throws(SnapshotError) in try self.reserve(Int(clamping: size), in: &state) }
         } catch {
             self.discard()
             throw error
@@ -121,7 +114,7 @@ final class IncomingSnapshot: SnapshotStorage {
             throw SnapshotError(.malformed, "the size of the database \"\(name)\" is invalid: \(size) bytes")
         }
         let step = self.step
-        try self.change { state throws(SnapshotError) in
+        try self.change { state in
             guard state.file == nil else {
                 throw SnapshotError(.malformed, "a file begins before the previous one has ended")
             }
@@ -135,8 +128,7 @@ final class IncomingSnapshot: SnapshotStorage {
             try self.reserve(size, in: &state)
             try step(.beginFile(name))
             let path = "\(self.directory.incoming)\(SnapshotInstallation.files)/\(name)"
-            state.file = OpenFile(
-                name: name, path: path, descriptor: try SnapshotFiles.create(path), size: size)
+            state.file = Partial(name: name, handle: try OpenFile(path, .new), size: size)
         }
     }
 
@@ -153,7 +145,7 @@ final class IncomingSnapshot: SnapshotStorage {
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(SnapshotError) {
         let step = self.step
-        try self.change { state throws(SnapshotError) in
+        try self.change { state in
             guard var file = state.file else { throw SnapshotError(.malformed, "a chunk was sent outside a file") }
             guard offset == UInt64(file.offset), bytes.count <= file.size - file.offset else {
                 throw SnapshotError(
@@ -162,11 +154,11 @@ final class IncomingSnapshot: SnapshotStorage {
                         + "\(file.offset) of \(file.size) bytes")
             }
             try step(.writeFile(file.name))
-            try SnapshotFiles.write(bytes, to: file.descriptor, at: file.offset, path: file.path)
+            try file.handle.write(bytes, at: file.offset)
             state.reservation?.use(bytes.count)
             file.offset += bytes.count
             if file.offset - file.synced >= Self.syncInterval {
-                try SnapshotFiles.sync(file.descriptor, path: file.path)
+                try file.handle.sync()
                 file.synced = file.offset
             }
             state.size += bytes.count
@@ -179,13 +171,12 @@ final class IncomingSnapshot: SnapshotStorage {
             throw SnapshotError(.malformed, "the index of an entry is too large: \(intent)")
         }
         let step = self.step
-        try self.change { state throws(SnapshotError) in
+        try self.change { state in
             guard let file = state.file.take() else {
                 throw SnapshotError(.malformed, "the end of a file was sent outside a file")
             }
-            defer { close(file.descriptor) }
             try step(.endFile(file.name))
-            try SnapshotFiles.sync(file.descriptor, path: file.path)
+            try file.handle.sync()
             state.databases.append(
                 SnapshotInstallation.Database(name: file.name, intent: intent, digest: digest, definitions: definitions)
             )
@@ -193,7 +184,7 @@ final class IncomingSnapshot: SnapshotStorage {
     }
 
     func finish(newestIntent: LogIndex) throws(SnapshotError) -> SnapshotInstallation {
-        let databases = try self.change { state throws(SnapshotError) in
+        let databases = try self.change { state in
             let newest = state.databases.reduce(self.metadata.index) { max($0, $1.intent) }
             guard state.file == nil, newest == newestIntent else {
                 throw SnapshotError(.malformed, "the end of the snapshot does not match its files")
@@ -204,21 +195,23 @@ final class IncomingSnapshot: SnapshotStorage {
         let installation = SnapshotInstallation(
             directory: self.directory, metadata: self.metadata, newestIntent: newestIntent, databases: databases,
             step: self.step)
-        try self.writeRecord(of: installation)
-        try self.step(.syncReceived)
-        try SnapshotFiles.syncDirectory(self.directory.incoming + SnapshotInstallation.files)
-        try SnapshotFiles.syncDirectory(self.directory.incoming)
-        try self.step(.commit)
-        try self.change { state throws(SnapshotError) in
-            try SnapshotFiles.rename(self.directory.incoming, to: self.directory.installing)
-            state.isOver = true
+        try SnapshotError.onDisk {
+            try self.writeRecord(of: installation)
+            try self.step(.syncReceived)
+            try Files.syncDirectory(self.directory.incoming + SnapshotInstallation.files)
+            try Files.syncDirectory(self.directory.incoming)
+            try self.step(.commit)
+            try self.change { state in
+                try Files.rename(self.directory.incoming, to: self.directory.installing)
+                state.isOver = true
+            }
+            try self.step(.syncCommit)
+            try Files.syncDirectory(self.directory.path)
         }
-        try self.step(.syncCommit)
-        try SnapshotFiles.syncDirectory(self.directory.path)
         return installation
     }
 
-    private func writeRecord(of installation: SnapshotInstallation) throws(SnapshotError) {
+    private func writeRecord(of installation: SnapshotInstallation) throws {
         try self.step(.writeRecord)
         var parts: [any DqliteMessage] = installation.databases.map { StoredDigest(digest: $0.digest) }
         if installation.databases.contains(where: { !$0.definitions.isEmpty }) {
@@ -234,30 +227,25 @@ final class IncomingSnapshot: SnapshotStorage {
         } catch {
             throw SnapshotError(.malformed, "cannot write the record of the snapshot: \(error)")
         }
-        let path = self.directory.incoming + SnapshotInstallation.record
-        let descriptor = try SnapshotFiles.create(path)
-        defer { close(descriptor) }
-        try SnapshotFiles.write(bytes, to: descriptor, path: path)
-        try SnapshotFiles.sync(descriptor, path: path)
+        try Files.create(self.directory.incoming + SnapshotInstallation.record, with: bytes)
     }
 
     func discard() {
         self.state.withLock { state in
-            if let file = state.file.take() { close(file.descriptor) }
-            state.reservation = nil
+            (state.file, state.reservation) = (nil, nil)
             guard !state.isOver else { return }
             state.isOver = true
             // If this fails, the node cannot receive another snapshot until a restart removes the files.
-            try? SnapshotFiles.removeTree(self.directory.incoming)
+            try? Files.removeTree(self.directory.incoming)
         }
     }
 
-    private func change<Result>(
-        _ body: (inout State) throws(SnapshotError) -> Result
-    ) throws(SnapshotError) -> Result {
-        try self.state.withLock { state throws(SnapshotError) in
-            guard !state.isOver else { throw SnapshotError(.cancelled, "the snapshot was abandoned") }
-            return try body(&state)
+    private func change<Value: Sendable>(_ body: (inout State) throws -> Value) throws(SnapshotError) -> Value {
+        try SnapshotError.onDisk {
+            try self.state.withLock { state in
+                guard !state.isOver else { throw SnapshotError(.cancelled, "the snapshot was abandoned") }
+                return try body(&state)
+            }
         }
     }
 }

@@ -35,4 +35,9 @@ package struct SnapshotError: Error, Hashable, Sendable, CustomStringConvertible
     }
 
     package var description: String { self.message }
+
+    /// Runs file operations, and converts their error.
+    static func onDisk<Value>(_ body: () throws -> Value) throws(SnapshotError) -> Value {
+        do { return try body() } catch { throw error as? SnapshotError ?? SnapshotError(.disk, "\(error)") }
+    }
 }

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteFraming
 import DqliteLog
 import DqliteProtocol
@@ -78,21 +79,26 @@ package struct SnapshotInstallation: Sendable {
     static func find(
         in directory: DataDirectory, step: @escaping InstallationStepHook = { _ in }
     ) throws(SnapshotError) -> SnapshotInstallation? {
-        try SnapshotFiles.removeTree(directory.incoming)
-        if let installation = try Self.unfinished(in: directory, step: step) { return installation }
-        try SnapshotFiles.removeTree(directory.replaced)
-        return nil
+        try SnapshotError.onDisk {
+            try Files.removeTree(directory.incoming)
+            if let installation = try Self.unfinished(in: directory, step: step) { return installation }
+            try Files.removeTree(directory.replaced)
+            return nil
+        }
     }
 
     /// Returns a snapshot whose installation was interrupted by a crash, or `nil` if there is none.
     static func unfinished(
         in directory: DataDirectory, step: @escaping InstallationStepHook = { _ in }
     ) throws(SnapshotError) -> SnapshotInstallation? {
-        guard try SnapshotFiles.exists(directory.installing) else { return nil }
+        guard try SnapshotError.onDisk({ try Files.exists(directory.installing) }) else { return nil }
         let path = directory.installing + Self.record
-        guard let bytes = try SnapshotFiles.read(path, maximumSize: Self.maximumRecordSize) else {
-            throw SnapshotError(.damaged, "\(path) is missing")
+        let content: [UInt8]?
+        do { content = try Files.read(path, maximumSize: Self.maximumRecordSize) } catch {
+            throw error.isTooLarge
+                ? SnapshotError(.damaged, "\(path) is damaged: \(error.reason)") : SnapshotError(.disk, "\(error)")
         }
+        guard let bytes = content else { throw SnapshotError(.damaged, "\(path) is missing") }
         let newer = SnapshotError(.newer, "\(path) was written by a newer version")
         if FileFormat.newer(in: bytes) != nil { throw newer }
         do {
@@ -140,8 +146,8 @@ package struct SnapshotInstallation: Sendable {
             try self.change(.saveTerm) { () throws(LogError) in try log.save(HardState(term: term)) }
         case .changeLog(let change):
             try self.change(.changeLog(change)) { () throws(LogError) in try log.perform(change) }
-        case .replaceFiles: try self.replaceFiles()
-        case .removeRecord: try self.retire()
+        case .replaceFiles: try SnapshotError.onDisk(self.replaceFiles)
+        case .removeRecord: try SnapshotError.onDisk(self.retire)
         }
     }
 
@@ -154,46 +160,46 @@ package struct SnapshotInstallation: Sendable {
         }
     }
 
-    private func replaceFiles() throws(SnapshotError) {
+    private func replaceFiles() throws {
         let (directory, received) = (self.directory, self.directory.installing + Self.files)
         // After an interrupted installation, the new files may already be in place.
-        if try SnapshotFiles.exists(received) {
-            if try SnapshotFiles.exists(directory.databases) {
+        if try Files.exists(received) {
+            if try Files.exists(directory.databases) {
                 try self.step(.moveOldFiles)
                 try self.keepLostDatabases(in: received)
-                try SnapshotFiles.removeTree(directory.replaced)
-                try SnapshotFiles.rename(directory.databases, to: directory.replaced)
+                try Files.removeTree(directory.replaced)
+                try Files.rename(directory.databases, to: directory.replaced)
             }
             try self.step(.moveNewFiles)
-            try SnapshotFiles.rename(received, to: directory.databases)
+            try Files.rename(received, to: directory.databases)
         }
         try self.step(.syncMoves)
-        try SnapshotFiles.syncDirectory(directory.installing)
-        try SnapshotFiles.syncDirectory(directory.path)
+        try Files.syncDirectory(directory.installing)
+        try Files.syncDirectory(directory.path)
     }
 
     /// Moves this node's files of the databases that the sender has lost among the received ones. Such a file is
     /// outdated or damaged, but it may be the best that an operator can salvage.
-    private func keepLostDatabases(in received: String) throws(SnapshotError) {
+    private func keepLostDatabases(in received: String) throws {
         for database in self.databases where database.digest == CheckpointProgress.lostDigest {
             let path = "\(self.directory.databases)/\(database.name)"
             guard (try? DatabaseFile(path: path))?.hasContent == true else { continue }
-            try SnapshotFiles.rename(path, to: "\(received)/\(database.name)")
-            try SnapshotFiles.syncDirectory(received)
+            try Files.rename(path, to: "\(received)/\(database.name)")
+            try Files.syncDirectory(received)
         }
     }
 
     /// Ends the installation by renaming its directory, and then removes the old files. If the removal is interrupted,
     /// a restart finishes it.
-    private func retire() throws(SnapshotError) {
+    private func retire() throws {
         try self.step(.retireRecord)
-        try SnapshotFiles.rename(self.directory.installing, to: self.directory.incoming)
+        try Files.rename(self.directory.installing, to: self.directory.incoming)
         try self.step(.syncRetirement)
-        try SnapshotFiles.syncDirectory(self.directory.path)
+        try Files.syncDirectory(self.directory.path)
         try self.step(.cleanUp)
         // A restart removes files that remain.
-        try? SnapshotFiles.removeTree(self.directory.replaced)
-        try? SnapshotFiles.removeTree(self.directory.incoming)
+        try? Files.removeTree(self.directory.replaced)
+        try? Files.removeTree(self.directory.incoming)
     }
 }
 

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft

@@ -1,3 +1,4 @@
+import DqliteFiles
 package import DqliteMembership
 import Synchronization
 

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
@@ -10,7 +11,7 @@ import Testing
 @Suite struct CapacityTests {
     private static let (second, third) = (NodeID(2), NodeID(3))
     private static let full = LogError.noSpace(
-        LogFileError(.allocate, file: "segment", code: 28, reason: "no space", isDiskFull: true))
+        FileError(.allocate, file: "segment", code: 28, reason: "no space"))
 
     private func leader(others: [NodeID] = [], _ change: (inout Capacity) -> Void = { _ in }) -> CoreOfVoter {
         let node = CoreOfVoter()

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteRaft
 import Synchronization
@@ -124,7 +125,7 @@ final class CoreOfVoter {
         let count = entries.prefix { self.reserves($0, self.core.urgency(of: $0)) }.count
         guard self.core.reserved(count, of: entries.count) else { return true }
         guard self.hasSpace else {
-            let error = LogFileError(.create, file: "segment", code: 28, reason: "no space", isDiskFull: true)
+            let error = FileError(.create, file: "segment", code: 28, reason: "no space")
             self.core.finishedStep(.failure(.noSpace(error)))
             return true
         }

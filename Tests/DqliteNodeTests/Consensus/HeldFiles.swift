@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteLog
 import DqliteThreads
 
@@ -31,7 +32,7 @@ final class HeldFiles: LogFileSystem {
         self.state.wait { $0.waiting > 0 ? () : nil }
     }
 
-    func create(_ name: String, size: Int) throws(LogFileError) -> any LogFile {
+    func create(_ name: String, size: Int) throws(FileError) -> any LogFile {
         self.state.withLock { $0.waiting += 1 }
         self.state.wake()
         let isFull = self.state.wait { state -> Bool? in
@@ -39,16 +40,16 @@ final class HeldFiles: LogFileSystem {
             state.waiting -= 1
             return state.mode == .full
         }
-        if isFull { throw LogFileError(.create, file: name, code: 28, reason: "no space is left", isDiskFull: true) }
+        if isFull { throw FileError(.create, file: name, code: 28, reason: "no space is left") }
         return try self.directory.create(name, size: size)
     }
 
-    func names() throws(LogFileError) -> [String] { try self.directory.names() }
-    func open(_ name: String) throws(LogFileError) -> any LogFile { try self.directory.open(name) }
-    func rename(_ name: String, to newName: String) throws(LogFileError) {
+    func names() throws(FileError) -> [String] { try self.directory.names() }
+    func open(_ name: String) throws(FileError) -> any LogFile { try self.directory.open(name) }
+    func rename(_ name: String, to newName: String) throws(FileError) {
         try self.directory.rename(name, to: newName)
     }
-    func remove(_ name: String) throws(LogFileError) { try self.directory.remove(name) }
-    func retire(_ name: String) throws(LogFileError) { try self.directory.retire(name) }
-    func sync() throws(LogFileError) { try self.directory.sync() }
+    func remove(_ name: String) throws(FileError) { try self.directory.remove(name) }
+    func retire(_ name: String) throws(FileError) { try self.directory.retire(name) }
+    func sync() throws(FileError) { try self.directory.sync() }
 }

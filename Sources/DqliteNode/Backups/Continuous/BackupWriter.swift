@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
@@ -154,7 +155,7 @@ final class BackupWriter: Sendable {
     /// The evidence fades as the cluster goes on, so the data directory keeps the name of a foreign round.
     private func checkIsPast(_ round: History.Round, _ content: BackupObject?, in history: History) throws {
         let file = self.member.directory.path + "/foreign-round"
-        let known = try SnapshotFiles.read(file, maximumSize: 4096).map { String(decoding: $0, as: UTF8.self) }
+        let known = try Files.read(file, maximumSize: 4096).map { String(decoding: $0, as: UTF8.self) }
         if history.objects.rounds.contains(where: { $0.0 == known }) {
             throw Conflict(evidence: "has a round that is not from this cluster's past")
         }

@@ -1,12 +1,5 @@
 import DqliteEngine
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
+import DqliteFiles
 
 /// The pages of a round, which wait for the storage so that no checkpoint has to. The last ones are in memory, and
 /// whole parts are in a file without a name, or in memory if the disk lacks the space. The methods block on disk I/O.
@@ -30,7 +23,7 @@ final class StagedPages: @unchecked Sendable {
     private var fileSize = 0
     private let partSize: Int
     private let path: String
-    private var descriptor: CInt?
+    private var file: OpenFile?
     private var reservation: SpaceLedger.Reservation?
 
     /// - Parameter path: The name that the file has for a moment.
@@ -39,22 +32,18 @@ final class StagedPages: @unchecked Sendable {
         self.path = path
     }
 
-    deinit { if let descriptor { close(descriptor) } }
-
     var count: Int { (self.checksums.count * self.partSize + self.rest.count) / StoredObject.recordSize }
 
     /// Reserves space for more pages. Returns `false` if neither the disk nor the memory has it.
     func reserve(_ count: Int, in space: SpaceLedger) -> Bool {
         let parts = (self.rest.count + count * StoredObject.recordSize) / self.partSize
         guard parts > 0 else { return true }
-        if self.descriptor == nil {
-            unlink(self.path)
-            let descriptor = open(self.path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-            unlink(self.path)
-            if descriptor >= 0 { self.descriptor = descriptor }
+        if self.file == nil {
+            try? Files.remove(self.path)
+            self.file = try? OpenFile.temporary(self.path)
         }
         self.reservation =
-            self.descriptor == nil
+            self.file == nil
             ? nil : try? space.reserve(parts * self.partSize, leaving: SpaceLedger.marginOfCopies)
         if self.reservation != nil { return true }
         self.lacksDisk = true
@@ -72,10 +61,8 @@ final class StagedPages: @unchecked Sendable {
             try snapshot.append(page, to: &self.rest)
             guard self.rest.count == self.partSize else { continue }
             if interruption.isRequested { throw CancellationError() }
-            if let descriptor, let reservation {
-                try self.rest.withUnsafeBytes {
-                    try SnapshotFiles.write($0, to: descriptor, at: self.fileSize, path: self.path)
-                }
+            if let file, let reservation {
+                try file.write(self.rest, at: self.fileSize)
                 reservation.use(self.partSize)
                 self.parts.append(.file(offset: self.fileSize))
                 self.fileSize += self.partSize
@@ -92,10 +79,7 @@ final class StagedPages: @unchecked Sendable {
         let bytes =
             switch self.parts[part] {
             case .memory(let bytes): bytes
-            case .file(let offset):
-                [UInt8](unsafeUninitializedCapacity: self.partSize) { memory, count in
-                    count = max(0, pread(self.descriptor ?? -1, memory.baseAddress, self.partSize, off_t(offset)))
-                }
+            case .file(let offset): try self.file?.bytes(offset..<offset + self.partSize) ?? []
             }
         guard StoredObject.checksum(of: bytes) == self.checksums[part] else {
             throw DqliteNodeError(.backup, "cannot read the temporary file \(self.path)")

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire
@@ -168,8 +169,8 @@ public struct DqliteBackupReader: Sendable {
         let (round, content) = try await self.round(at: time, for: nil)
         try await DqliteNode.blocking {
             try PartialFile.checkIsOutsideOfData(folder + "/")
-            if try !SnapshotFiles.exists(folder) { try SnapshotFiles.makeDirectory(folder) }
-            guard try !SnapshotFiles.textNames(in: folder).contains(where: { $0 != "lost+found" }) else {
+            try Files.ensureDirectory(folder)
+            guard try !Files.names(in: folder).contains(where: { $0 != "lost+found" }) else {
                 throw DqliteNodeError(.backup, "\(folder) is not empty; choose another folder")
             }
         }

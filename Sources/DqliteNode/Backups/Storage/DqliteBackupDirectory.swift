@@ -1,13 +1,6 @@
+import DqliteFiles
 import NIOPosix
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
 
 /// A directory for a continuous backup, usually on a network file system that all nodes share.
 public final class DqliteBackupDirectory: DqliteBackupStorage {
@@ -39,15 +32,7 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
             }
             // Listings show the name, so what a crash leaves behind is deleted together with the object.
             let partial = "\(path)/\(name).\(UInt32.random(in: 0 ... .max))-partial"
-            let descriptor = try SnapshotFiles.create(partial)
-            defer {
-                close(descriptor)
-                unlink(partial)
-            }
-            try SnapshotFiles.write(bytes, to: descriptor, path: partial)
-            try SnapshotFiles.sync(descriptor, path: partial)
-            try SnapshotFiles.rename(partial, to: path + "/" + name)
-            try SnapshotFiles.syncDirectory(folder)
+            try Files.replace(path + "/" + name, with: bytes, through: partial)
         }
     }
 
@@ -55,8 +40,8 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
 
     public func get(_ name: String, range: Range<Int>) async throws -> [UInt8]? {
         try await self.perform { [path] in
-            let bytes = try SnapshotFiles.read(path + "/" + name, range: range, maximumSize: StoredObject.maximumSize)
-            if bytes == nil, try !SnapshotFiles.exists(path) {
+            let bytes = try Files.read(path + "/" + name, range: range, maximumSize: StoredObject.maximumSize)
+            if bytes == nil, try !Files.exists(path) {
                 throw DqliteNodeError(.backup, "the directory \(path) does not exist")
             }
             return bytes
@@ -67,7 +52,7 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
         try await self.perform { [path] in
             guard try self.exists() else {
                 // Without its parent, the directory may be on a file system that is not mounted.
-                _ = try SnapshotFiles.textNames(in: Self.parent(of: path))
+                _ = try Files.names(in: Files.parent(of: path))
                 return []
             }
             return try Self.names(in: "", under: path, prefix: prefix)
@@ -75,16 +60,12 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
     }
 
     public func delete(_ name: String) async throws {
-        try await self.perform { [file = self.path + "/" + name] in
-            guard unlink(file) == 0 || errno == ENOENT else {
-                throw DqliteNodeError(.backup, "cannot remove \(file): \(lastSystemError())")
-            }
-        }
+        try await self.perform { try Files.remove(self.path + "/" + name) }
     }
 
     /// Throws an error if the directory has vanished.
     private func exists() throws -> Bool {
-        if try SnapshotFiles.exists(self.path) {
+        if try Files.exists(self.path) {
             self.hasExisted.store(true, ordering: .relaxed)
             return true
         }
@@ -95,26 +76,18 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
 
     /// - Parameter folder: Empty, or a relative path with a slash at its end.
     private static func names(in folder: String, under root: String, prefix: String) throws -> [String] {
-        try SnapshotFiles.textNames(in: root + "/" + folder).flatMap { last -> [String] in
+        try Files.names(in: root + "/" + folder).flatMap { last -> [String] in
             let name = folder + last
             guard name.hasPrefix(prefix) || prefix.hasPrefix(name + "/") else { return [] }
             // Objects are two levels down, so the many files there need no further call.
-            var status = stat()
-            guard folder.count(where: { $0 == "/" }) < 2, stat(root + "/" + name, &status) == 0,
-                status.st_mode & S_IFMT == S_IFDIR
+            guard folder.count(where: { $0 == "/" }) < 2, (try? FileStatus(of: root + "/" + name))?.kind == .directory
             else { return name.hasPrefix(prefix) ? [name] : [] }
             return try Self.names(in: name + "/", under: root, prefix: prefix)
         }
     }
 
-    private static func parent(of path: String) -> String {
-        let trimmed = path.dropLast(path.reversed().prefix { $0 == "/" }.count)
-        return trimmed.lastIndex(of: "/").map { String(trimmed[...$0]) } ?? "."
-    }
-
     private static func makeDirectory(_ path: String) throws {
-        if mkdir(path, 0o700) == 0 { return try SnapshotFiles.syncDirectory(Self.parent(of: path)) }
-        guard errno == EEXIST else { throw DqliteNodeError(.backup, "cannot create \(path): \(lastSystemError())") }
+        if try Files.ensureDirectory(path) { try Files.syncDirectory(Files.parent(of: path)) }
     }
 
     /// Runs a blocking closure. A canceled task does not wait for it.

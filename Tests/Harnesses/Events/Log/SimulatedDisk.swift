@@ -1,3 +1,4 @@
+import DqliteFiles
 package import DqliteLog
 internal import Synchronization
 internal import TestSupport
@@ -142,14 +143,14 @@ package final class SimulatedDisk: LogFileSystem {
     }
 
     /// Truncates a file, or extends it with zeros.
-    package func resize(_ name: String, to size: Int) throws(LogFileError) {
-        try self.step(.write, name) { (state) throws(LogFileError) in
+    package func resize(_ name: String, to size: Int) throws(FileError) {
+        try self.step(.write, name) { (state) throws(FileError) in
             guard let node = state.names[name] else {
-                throw LogFileError(.write, file: name, code: 2, reason: "the file is missing")
+                throw FileError(.write, file: name, code: 2, reason: "the file is missing")
             }
             let surplus = state.nodes[node]!.current.count - size
             guard surplus >= 0 || state.usedSpace - surplus <= state.faults.capacity else {
-                throw LogFileError(.write, file: name, code: 28, reason: "the disk is full", isDiskFull: true)
+                throw FileError(.write, file: name, code: 28, reason: "the disk is full")
             }
             if surplus > 0 { state.nodes[node]!.current.removeLast(surplus) }
             if surplus < 0 { state.nodes[node]!.current += [UInt8](repeating: 0, count: -surplus) }
@@ -181,10 +182,10 @@ package final class SimulatedDisk: LogFileSystem {
 
     // MARK: LogFileSystem
 
-    package func names() throws(LogFileError) -> [String] { self.state.withLock { $0.names.keys.sorted() } }
+    package func names() throws(FileError) -> [String] { self.state.withLock { $0.names.keys.sorted() } }
 
-    package func create(_ name: String, size: Int) throws(LogFileError) -> any LogFile {
-        let node = try self.step(.create, name) { (state) throws(LogFileError) in
+    package func create(_ name: String, size: Int) throws(FileError) -> any LogFile {
+        let node = try self.step(.create, name) { (state) throws(FileError) in
             let used = state.usedSpace - (state.names[name].map { state.nodes[$0]!.current.count } ?? 0)
             let number = state.nextNode
             state.nextNode += 1
@@ -192,7 +193,7 @@ package final class SimulatedDisk: LogFileSystem {
             state.pendingNames.append(.set(name, number))
             guard used + size <= state.faults.capacity else {
                 state.nodes[number] = Node(durable: [], current: [])
-                throw LogFileError(.allocate, file: name, code: 28, reason: "the disk is full", isDiskFull: true)
+                throw FileError(.allocate, file: name, code: 28, reason: "the disk is full")
             }
             // The disk may contain the zeros even before the first sync.
             let zeros = [UInt8](repeating: 0, count: size)
@@ -202,53 +203,53 @@ package final class SimulatedDisk: LogFileSystem {
         return SimulatedFile(disk: self, node: node, name: name, size: size)
     }
 
-    package func open(_ name: String) throws(LogFileError) -> any LogFile {
-        let (node, size) = try self.step(.open, name) { (state) throws(LogFileError) in
+    package func open(_ name: String) throws(FileError) -> any LogFile {
+        let (node, size) = try self.step(.open, name) { (state) throws(FileError) in
             guard let node = state.names[name] else {
-                throw LogFileError(.open, file: name, code: 2, reason: "the file is missing")
+                throw FileError(.open, file: name, code: 2, reason: "the file is missing")
             }
             return (node, state.nodes[node]!.current.count)
         }
         return SimulatedFile(disk: self, node: node, name: name, size: size)
     }
 
-    package func rename(_ name: String, to newName: String) throws(LogFileError) {
-        try self.step(.rename, name) { (state) throws(LogFileError) in
+    package func rename(_ name: String, to newName: String) throws(FileError) {
+        try self.step(.rename, name) { (state) throws(FileError) in
             guard let node = state.names.removeValue(forKey: name) else {
-                throw LogFileError(.rename, file: name, code: 2, reason: "the file is missing")
+                throw FileError(.rename, file: name, code: 2, reason: "the file is missing")
             }
             state.names[newName] = node
             state.pendingNames.append(.renamed(name, newName, node))
         }
     }
 
-    package func remove(_ name: String) throws(LogFileError) {
-        try self.step(.remove, name) { (state) throws(LogFileError) in
+    package func remove(_ name: String) throws(FileError) {
+        try self.step(.remove, name) { (state) throws(FileError) in
             guard state.names.removeValue(forKey: name) != nil else {
-                throw LogFileError(.remove, file: name, code: 2, reason: "the file is missing")
+                throw FileError(.remove, file: name, code: 2, reason: "the file is missing")
             }
             state.pendingNames.append(.removed(name))
         }
     }
 
-    package func retire(_ name: String) throws(LogFileError) {
+    package func retire(_ name: String) throws(FileError) {
         self.state.withLock { state in state.retired[name] = state.names[name].map { state.nodes[$0]!.current } }
         try self.remove(name)
     }
 
-    package func sync() throws(LogFileError) {
-        try self.step(.sync, "the directory") { (state) throws(LogFileError) in
+    package func sync() throws(FileError) {
+        try self.step(.sync, "the directory") { (state) throws(FileError) in
             state.durableNames = state.names
             state.pendingNames = []
         }
     }
 
     private func step<Result: Sendable>(
-        _ operation: LogFileError.Operation, _ file: String,
-        _ body: (inout sending State) throws(LogFileError) -> sending Result
-    ) throws(LogFileError) -> Result {
-        try self.state.withLock { (state) throws(LogFileError) in
-            let crash = LogFileError(operation, file: file, code: 0, reason: "the power failed")
+        _ operation: FileError.Operation, _ file: String,
+        _ body: (inout sending State) throws(FileError) -> sending Result
+    ) throws(FileError) -> Result {
+        try self.state.withLock { (state) throws(FileError) in
+            let crash = FileError(operation, file: file, code: 0, reason: "the power failed")
             guard !state.isCrashed else { throw crash }
             if let steps = state.faults.stepsToCrash {
                 state.faults.stepsToCrash = steps - 1
@@ -271,20 +272,20 @@ package final class SimulatedDisk: LogFileSystem {
         let name: String
         let size: Int
 
-        func read(into memory: UnsafeMutableRawBufferPointer, at offset: Int) throws(LogFileError) {
+        func read(into memory: UnsafeMutableRawBufferPointer, at offset: Int) throws(FileError) {
             let file = self.disk.state.withLock { $0.nodes[self.node]! }
-            if file.isUnreadable { throw LogFileError(.read, file: self.name, code: 5, reason: "injected fault") }
+            if file.isUnreadable { throw FileError(.read, file: self.name, code: 5, reason: "injected fault") }
             let bytes = file.current
             guard offset + memory.count <= bytes.count else {
-                throw LogFileError(.read, file: self.name, code: 61, reason: "the file is too short")
+                throw FileError(.read, file: self.name, code: 61, reason: "the file is too short")
             }
             memory.copyBytes(from: bytes[offset..<offset + memory.count])
         }
 
-        func write(_ buffers: [UnsafeRawBufferPointer], at offset: Int) throws(LogFileError) {
+        func write(_ buffers: [UnsafeRawBufferPointer], at offset: Int) throws(FileError) {
             let bytes = buffers.reduce(into: [UInt8]()) { $0 += $1 }
             precondition(offset + bytes.count <= self.size, "writes must not extend beyond the end of the file")
-            try self.disk.step(.write, self.name) { (state) throws(LogFileError) in
+            try self.disk.step(.write, self.name) { (state) throws(FileError) in
                 let isBroken = state.faults.writesToFailure == 0
                 state.faults.writesToFailure? -= 1
                 let count = isBroken ? bytes.count / 2 : bytes.count
@@ -293,12 +294,12 @@ package final class SimulatedDisk: LogFileSystem {
                 if missing > 0 { state.nodes[self.node]!.current += [UInt8](repeating: 0, count: missing) }
                 state.nodes[self.node]!.current.replaceSubrange(offset..<offset + count, with: bytes[..<count])
                 state.nodes[self.node]!.pending.append(.write(offset: offset, bytes: Array(bytes[..<count])))
-                if isBroken { throw LogFileError(.write, file: self.name, code: 5, reason: "injected fault") }
+                if isBroken { throw FileError(.write, file: self.name, code: 5, reason: "injected fault") }
             }
         }
 
-        func sync() throws(LogFileError) {
-            try self.disk.step(.sync, self.name) { (state) throws(LogFileError) in
+        func sync() throws(FileError) {
+            try self.disk.step(.sync, self.name) { (state) throws(FileError) in
                 state.syncs += 1
                 guard !state.faults.ignoresSyncs else { return }
                 let isBroken = state.faults.syncsToFailure == 0
@@ -307,7 +308,7 @@ package final class SimulatedDisk: LogFileSystem {
                     // Behave like Linux: readers still see all changes, but only some of them are on the disk, and the
                     // next sync does not write the rest.
                     state.settle(self.node)
-                    throw LogFileError(.sync, file: self.name, code: 5, reason: "injected fault")
+                    throw FileError(.sync, file: self.name, code: 5, reason: "injected fault")
                 }
                 for change in state.nodes[self.node]!.pending {
                     switch change {

@@ -1,5 +1,6 @@
 import CReplicaPager
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteNode
 import DqliteRaft
@@ -31,14 +32,14 @@ extension EngineDatabase {
 
     private func write(_ descriptor: CInt, _ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int {
         let (files, copy) = (self.host.files, Array(bytes))
-        guard self.change(descriptor, { name throws(LogFileError) in try files.put(copy, into: name, at: offset) })
+        guard self.change(descriptor, { name throws(FileError) in try files.put(copy, into: name, at: offset) })
         else { return -1 }
         return pwrite(descriptor, bytes.baseAddress, bytes.count, off_t(offset))
     }
 
     private func truncate(_ descriptor: CInt, to size: Int) -> CInt {
         let disk = self.host.files.disk
-        guard self.change(descriptor, { name throws(LogFileError) in try disk.resize(name, to: size) })
+        guard self.change(descriptor, { name throws(FileError) in try disk.resize(name, to: size) })
         else { return -1 }
         return ftruncate(descriptor, off_t(size))
     }
@@ -46,30 +47,30 @@ extension EngineDatabase {
     private func sync(_ descriptor: CInt) -> CInt {
         if self.cluster.defect == .doneBeforeSync { return 0 }
         let files = self.host.files
-        return self.change(descriptor, { name throws(LogFileError) in try files.sync(name) }) ? 0 : -1
+        return self.change(descriptor, { name throws(FileError) in try files.sync(name) }) ? 0 : -1
     }
 
     private func syncNames() -> CInt {
         let disk = self.host.files.disk
-        return self.change({ () throws(LogFileError) in try disk.sync() }) ? 0 : -1
+        return self.change({ () throws(FileError) in try disk.sync() }) ? 0 : -1
     }
 
     /// Changes an open file on the simulated disk, unless the file has lost its name.
-    private func change(_ descriptor: CInt, _ effect: @escaping (String) throws(LogFileError) -> Void) -> Bool {
+    private func change(_ descriptor: CInt, _ effect: @escaping (String) throws(FileError) -> Void) -> Bool {
         let name = self.host.directory.name(of: descriptor)
-        return self.change { () throws(LogFileError) in if let name { try effect(name) } }
+        return self.change { () throws(FileError) in if let name { try effect(name) } }
     }
 
     /// Changes the simulated disk. During a checkpoint, the change takes simulated time.
     ///
     /// - Returns: `true` on success. Otherwise, `errno` has the reason.
-    private func change(_ effect: @escaping () throws(LogFileError) -> Void) -> Bool {
+    private func change(_ effect: @escaping () throws(FileError) -> Void) -> Bool {
         guard !self.isClosed else {
             errno = EIO
             return false
         }
-        let effect = { Result { () throws(LogFileError) in try effect() } }
-        var result: Result<Void, LogFileError>?
+        let effect = { Result { () throws(FileError) in try effect() } }
+        var result: Result<Void, FileError>?
         if let fiber = Fiber.current, fiber !== self.node.installer {
             result = fiber.wait { done in self.node.work(on: .file, effect, then: done) }
         } else {

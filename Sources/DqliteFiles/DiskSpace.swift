@@ -1,9 +1,9 @@
 #if canImport(Glibc)
-    internal import Glibc
+    import Glibc
 #elseif canImport(Musl)
-    internal import Musl
+    import Musl
 #else
-    internal import Darwin
+    import Darwin
 #endif
 
 /// The size of a file system and its free space, in bytes.
@@ -13,7 +13,7 @@ package struct DiskSpace: Equatable, Sendable {
 
     /// Returns `nil` if there are no blocks, which is how a file system says that it does not know its size. Others
     /// report more bytes than an `Int` can hold.
-    init?(blocks: UInt64, freeBlocks: UInt64, blockSize: UInt64) {
+    package init?(blocks: UInt64, freeBlocks: UInt64, blockSize: UInt64) {
         func bytes(_ count: UInt64) -> Int {
             let (product, overflows) = count.multipliedReportingOverflow(by: blockSize)
             return overflows ? .max : Int(clamping: product)
@@ -33,5 +33,5 @@ package struct DiskSpace: Equatable, Sendable {
     package init?(at path: String) { self.init { statvfs(path, &$0) } }
 
     /// Examines the file system of an open file. Returns `nil` if its size is not known.
-    package init?(of descriptor: CInt) { self.init { fstatvfs(descriptor, &$0) } }
+    package init?(of file: OpenFile) { self.init { fstatvfs(file.descriptor, &$0) } }
 }
