@@ -27,15 +27,15 @@ extension SpaceLedger {
     /// Creates the ledger of an engine.
     convenience init(
         _ configuration: EngineConfiguration, in directory: String, clock: AlarmClock,
-        disks: (any ReplicatorWithDisks)?, damaged: DamagedDatabases
+        _ replicator: any Replicator, damaged: DamagedDatabases
     ) {
         let node = Node(
             freeSpace: { [freeSpace = configuration.freeSpace] in freeSpace(directory) }, now: { clock.now },
-            log: { [weak disks] needed in
+            log: { [weak replicator] needed in
                 // The log also keeps the entries that a damaged database has skipped.
                 let oldest = [needed, damaged.oldestSkipped].compactMap(\.self).min()
-                return disks?.footprint(needing: oldest) ?? LogFootprint()
-            }, skips: { damaged[$0] != nil }, lacksSpace: configuration.lacksSpace)
+                return replicator?.footprint(needing: oldest) ?? LogFootprint()
+            }, skips: { damaged[$0] != nil }, lacksSpace: { [weak replicator] in replicator?.reclaimSpace() })
         self.init(directory: directory, memoryPages: configuration.memoryPages, node: node)
         #if PlantedDefects
             let isPlanted = !configuration.defects.isDisjoint(with: [.reservesNoSpace, .reservesOnlyWhenApplied])

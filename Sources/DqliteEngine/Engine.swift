@@ -94,7 +94,7 @@ package final class Engine: Sendable {
     ///   - configuration: The directory, limits, and options.
     ///   - replicator: Orders and stores commands. The engine keeps a strong reference to it.
     ///   - checkpoints: The last checkpoint of each database file, as recorded in the log.
-    ///   - events: Receives events for operators, on any thread. It must not block.
+    ///   - events: Receives all that the engine tells its node, on any thread. It must not block.
     /// - Throws: An error if the directory cannot be created or written to, or if SQLite is too old, not thread-safe,
     ///   or fails the self-test. SQLITE_CORRUPT (11) if a database file is damaged and no other node has a copy.
     package init(
@@ -125,12 +125,11 @@ package final class Engine: Sendable {
             maximumThreads: 2, maximumWaiting: .max, idleLimit: configuration.threadIdleLimit,
             isStepped: configuration.time != nil)
         self.clock = AlarmClock(time: configuration.time)
-        let damaged = DamagedDatabases(hasOtherCopies: configuration.hasOtherCopies, events: events)
-        let disks = replicator as? any ReplicatorWithDisks
-        let space = SpaceLedger(configuration, in: self.directory, clock: self.clock, disks: disks, damaged: damaged)
+        let damaged = DamagedDatabases(replicator: replicator, events: events)
+        let space = SpaceLedger(configuration, in: self.directory, clock: self.clock, replicator, damaged: damaged)
         self.parts = EngineParts(
             configuration: configuration, pool: self.pool, lanePool: self.lanePool, checkpointPool: self.checkpointPool,
-            clock: self.clock, replicator: replicator, disks: disks,
+            clock: self.clock, replicator: replicator,
             temporaryFiles: TemporaryFiles(
                 limit: configuration.maximumTemporarySize, growsWithDatabase: configuration.temporarySizeGrows,
                 space: space),

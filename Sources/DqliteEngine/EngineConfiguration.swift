@@ -128,19 +128,13 @@ package struct EngineConfiguration: Sendable {
     package var checksumDirectory: String?
     /// Whether the engine remembers which entry has last changed each page, for a continuous backup.
     package var recordsChanges = false
-    /// Returns whether another node can take over if a file is damaged. It must not block or call the engine.
-    package var hasOtherCopies: @Sendable () -> Bool = { false }
 
     /// The functions, collations, and modules that every connection gets.
     package var definitions = Definitions.none
-    /// Returns the version of the cluster. It must not block or call the engine.
-    package var clusterVersion: @Sendable () -> ClusterVersion = { .oldest }
     /// The name of this node in messages for clients.
     package var nodeName = "this node"
 
-    /// Returns whether the cluster accepts batches in parts. It must not block or call the engine.
-    package var usesParts: @Sendable () -> Bool = { false }
-    /// The limit for a transaction without ``usesParts``, and for the pages that wait for a batch, in bytes.
+    /// The limit for a transaction in a cluster that accepts no parts, and for the pages that wait for a batch, in bytes.
     package var maximumEntrySize = Int.max
     /// The number of pages in a part. With its header, a part fits into a message of 1 MiB.
     package var partPages = 248
@@ -150,25 +144,11 @@ package struct EngineConfiguration: Sendable {
     package var pacesBatches = false
     /// Whether a statement may exceed ``maximumTemporarySize`` by twice the size of its database.
     package var temporarySizeGrows = false
-    /// Receives the committed and the total bytes of a large batch after each part. It must not block.
-    package var progressed: @Sendable (_ database: String, _ done: Int, _ total: Int) -> Void = { _, _, _ in }
 
-    /// Receives events of sessions, on any thread. It must not block.
-    package var sessionEvents: (@Sendable (SessionEvent) -> Void)?
     /// The time after which a running request is reported as slow, or `nil` if none is.
     package var slowStatement: Duration?
     /// The number after which those of the sessions begin.
     package var sessionNumberBase: UInt64 = 0
-
-    /// Asks the log to remove the entries that it does not need, because the disk is full. It must not block.
-    package var lacksSpace: @Sendable () -> Void = {}
-    /// Returns why no majority can store this many more bytes, if that is the fault of older nodes. May block.
-    package var shortageOnOthers: @Sendable (Int) -> String? = { _ in nil }
-
-    /// The current limit for the pages of a transaction, in bytes.
-    var transactionLimit: Int {
-        min(self.maximumTransactionSize, self.usesParts() ? Self.largestTransaction : self.maximumEntrySize)
-    }
 
     /// The size of the largest transaction that a database supports, in bytes.
     package static let largestTransaction = Int(RP_MAXIMUM_TRANSACTION_PAGES) * Int(RP_PAGE_SIZE)
@@ -177,8 +157,6 @@ package struct EngineConfiguration: Sendable {
     package var maximumReceiptMemory = 16 << 20
     /// The number of exactly-once sessions that can begin in a term. Tests lower it.
     package var sessionsPerTerm = WriteSessions.maximumCount
-    /// Asks Raft to end a term that has no numbers for sessions left. It must not block.
-    package var endTerm: @Sendable (Term) -> Void = { _ in }
 
     /// Returns the number of free bytes on the disk of a directory, or `nil` if it is not known. Tests replace it.
     package var freeSpace: @Sendable (String) -> Int? = { DiskSpace(at: $0)?.free }

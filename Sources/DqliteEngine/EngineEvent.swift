@@ -1,4 +1,4 @@
-/// An event that an operator may want to know about.
+/// All that the engine tells its node.
 package enum EngineEvent: Sendable {
     /// A checkpoint of a database file failed, for example because the disk is full. The engine tries again, and does
     /// not report further failures until a checkpoint succeeds.
@@ -15,6 +15,9 @@ package enum EngineEvent: Sendable {
     /// Writes that were not replicated were discarded. Their clients received errors. This event does not occur if the
     /// log has no disk space, because there would be one for each write. The ``Replicator`` reports that instead.
     case overlayLost(database: String, reason: String)
+    /// Another part of a large batch is committed, so that `done` of its `total` bytes are.
+    case progressed(database: String, done: Int, total: Int)
+    case session(SessionEvent)
     /// The node cannot continue and must be stopped.
     case failed(EngineError)
 

@@ -1,14 +1,15 @@
 package import DqliteRaft
 
-/// Orders the commands of all databases, makes them durable, and reports when they are committed. This is the engine's
-/// view of Raft.
+/// Orders the commands of all databases, makes them durable, and reports when they are committed. The engine asks its
+/// node only through this protocol.
 ///
-/// All methods may be called from any thread.
+/// All methods may be called from any thread. They do not block or call the engine, unless they say so.
 package protocol Replicator: AnyObject, Sendable {
-    /// Proposes a command for the log. The log keeps commands in the order in which they were accepted.
+    /// Proposes a command for the log, which keeps commands in the order in which they were accepted. May block.
     ///
     /// - Parameters:
     ///   - command: The contents of the entry.
+    ///   - demand: The disk space that a follower needs for it. If no majority has that, the command is rejected.
     ///   - term: The term of the leader that produced the command. In any other term, the command is rejected.
     ///   - completion: Called exactly once, unless this method throws or the process ends. It receives the entry's
     ///     index when the entry is committed and all entries before it are applied, or the reason why this node will
@@ -17,7 +18,7 @@ package protocol Replicator: AnyObject, Sendable {
     /// - Throws: An error if the command is rejected. A rejected command is never committed, unless it is proposed
     ///   again.
     func propose(
-        _ command: [UInt8], term: Term,
+        _ command: [UInt8], demand: SpaceDemand, term: Term,
         completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
     ) throws(ProposalRejection)
 
@@ -55,27 +56,31 @@ package protocol Replicator: AnyObject, Sendable {
     /// Allows the log to remove entries up to `index`, because no database needs them.
     func release(through index: LogIndex)
 
-    /// Allows the log to remove the checkpoint records of a database, because its file was removed. Must not block. The
-    /// default implementation does nothing.
+    /// Allows the log to remove the checkpoint records of a database, because its file was removed.
     func removed(_ database: String)
-}
 
-extension Replicator {
-    package func removed(_ database: String) {}
-}
+    // MARK: The cluster
 
-/// A replicator whose log shares the disk with the databases, and whose followers have disks of their own (rule 21).
-package protocol ReplicatorWithDisks: Replicator {
-    /// Like ``Replicator/propose(_:term:completion:)``, but rejects a command whose demand no majority can meet.
-    func propose(
-        _ command: [UInt8], demand: SpaceDemand, term: Term,
-        completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
-    ) throws(ProposalRejection)
+    var clusterVersion: ClusterVersion { get }
 
-    /// Describes the disk space of the log. Must not block.
+    /// Whether another node can take over if a file is damaged. The engine also asks this before Raft has started.
+    var hasOtherCopies: Bool { get }
+
+    /// Ends a term that has no numbers for sessions left.
+    func endTerm(_ term: Term)
+
+    // MARK: Disk space (rule 21)
+
+    /// Describes the disk space of the log, which shares the disk with the databases.
     ///
     /// - Parameter needed: The oldest entry that no checkpoint can release, or `nil` if there is none.
     func footprint(needing needed: LogIndex?) -> LogFootprint
+
+    /// Lets the log remove the entries that it does not need, because the disk is full.
+    func reclaimSpace()
+
+    /// Returns why no majority can store `size` more bytes, if that is the fault of older nodes. May block.
+    func shortageOnOthers(of size: Int) -> String?
 }
 
 /// Why a command was rejected.

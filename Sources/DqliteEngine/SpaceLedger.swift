@@ -67,7 +67,7 @@ package final class SpaceLedger: Sendable {
         var log: @Sendable (_ needed: LogIndex?) -> LogFootprint = { _ in LogFootprint() }
         /// Returns `true` if the node skips the entries of a database.
         var skips: @Sendable (DatabaseKey) -> Bool = { _ in false }
-        /// See ``EngineConfiguration/lacksSpace``.
+        /// See ``Replicator/reclaimSpace()``.
         var lacksSpace: @Sendable () -> Void = {}
     }
 

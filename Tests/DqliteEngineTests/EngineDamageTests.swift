@@ -47,10 +47,7 @@ import Testing
     func changedByteIsNeverUsed(by reader: Reader, hasOtherCopies: Bool) throws {
         let first = try Self.filled()
         try Self.changeValue(of: first)
-        let engine = try TestEngine(after: first) {
-            Self.withChecksums(&$0)
-            $0.hasOtherCopies = { hasOtherCopies }
-        }
+        let engine = try TestEngine(after: first, hasOtherCopies: hasOtherCopies, Self.withChecksums)
         let (session, entries) = (try engine.session(), engine.log.now.entries.count)
         #expect(engine.engine.damage.isEmpty)
         if reader == .scan { Self.scan(engine.engine) }
@@ -130,7 +127,7 @@ import Testing
         leader.log.change { ($0.checkpoints, $0.markFailure, $0.released) = (checkpoints, nil, .zero) }
         try intact.prefix(40960).write(to: file)
 
-        let follower = try TestEngine(after: first, leads: false) { $0.hasOtherCopies = { true } }
+        let follower = try TestEngine(after: first, leads: false, hasOtherCopies: true)
         #expect(follower.engine.damage[DatabaseKey("test")]?.contains("has 40960 bytes") == true)
         follower.engine.close()
         #expect(try #require(follower.log.now.checkpoints[DatabaseKey("other")]).done > deletion)

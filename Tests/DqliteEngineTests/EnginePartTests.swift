@@ -17,11 +17,11 @@ struct EnginePartTests {
     )
 
     private static func useParts(_ configuration: inout EngineConfiguration) {
-        (configuration.usesParts, configuration.partPages, configuration.memoryPages) = ({ true }, 2, 2)
+        (configuration.partPages, configuration.memoryPages) = (2, 2)
     }
 
     private func engine(_ change: (inout EngineConfiguration) -> Void = { _ in }) throws -> TestEngine {
-        try .holdingCommits(after: "CREATE TABLE t (a)") {
+        try .holdingCommits(after: "CREATE TABLE t (a)", version: .parts) {
             Self.useParts(&$0)
             change(&$0)
         }
@@ -49,7 +49,7 @@ struct EnginePartTests {
     private func follower(of leader: TestEngine) throws -> TestEngine {
         let (log, state) = (MemoryReplicator(), leader.log.now)
         log.change { ($0.entries, $0.committed) = (state.entries, state.committed) }
-        return try TestEngine(log: log, leads: false, Self.useParts)
+        return try TestEngine(log: log, leads: false, version: .parts, Self.useParts)
     }
 
     private func rowsOnFollower(of leader: TestEngine) throws -> [[Value]] {
@@ -123,11 +123,11 @@ struct EnginePartTests {
     func tooLittleSpace(onOthers: Bool) throws {
         let engine = try self.engine()
         engine.engine.close()
-        let small = try TestEngine(after: engine) {
+        let small = try TestEngine(after: engine, version: .parts) {
             Self.useParts(&$0)
             $0.freeSpace = { _ in onOthers ? nil : 150_000 }
-            $0.shortageOnOthers = { $0 > 290_000 ? "the others lack disk space" : nil }
         }
+        small.log.change { $0.spaceOfOthers = 290_000 }
         let count = small.log.now.entries.count
         let error = failure { try small.session().exec(Self.insert) }
         #expect(
@@ -138,7 +138,7 @@ struct EnginePartTests {
 
     @Test("redo may begin inside of a batch that the file contains")
     func redoInsideOfBatch() throws {
-        let engine = try TestEngine(Self.useParts)
+        let engine = try TestEngine(version: .parts, Self.useParts)
         try engine.session().exec("CREATE TABLE t (a)")
         try engine.session().exec(Self.insert)
         engine.engine.close()
@@ -148,24 +148,23 @@ struct EnginePartTests {
             state.checkpoints[DatabaseKey("test")]?.done = LogIndex(UInt64(start))
             state.entries[..<start] = ArraySlice(repeating: [], count: start)
         }
-        let again = try TestEngine(after: engine, Self.useParts)
+        let again = try TestEngine(after: engine, version: .parts, Self.useParts)
         #expect(try again.session().query(Self.summary).rows == Self.after)
         #expect(again.engine.damage.isEmpty)
     }
 
     @Test("until the cluster accepts parts, a transaction must fit into one entry")
     func olderCluster() throws {
-        let isRaised = Promise<Bool>()
         let engine = try TestEngine {
             Self.useParts(&$0)
-            ($0.maximumEntrySize, $0.usesParts) = (20 * 4096, { isRaised.isFulfilled })
+            $0.maximumEntrySize = 20 * 4096
         }
         let session = try engine.session()
         try session.exec("CREATE TABLE t (a); INSERT INTO t VALUES (zeroblob(50000)); DELETE FROM t")
         #expect(failure { try session.exec(Self.insert) }?.message.contains("raise the version of the cluster") == true)
         #expect(!engine.log.now.entries.contains { Entry(index: .zero, term: .zero, data: $0).isPart })
         #expect(try self.rowsOnFollower(of: engine) == Self.before)
-        isRaised.fulfil(true)
+        engine.log.change { $0.version = .parts }
         try session.exec(Self.insert)
     }
 

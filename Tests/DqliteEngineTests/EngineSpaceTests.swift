@@ -23,9 +23,11 @@ struct EngineSpaceTests {
     private let disk = Disk()
 
     /// Returns an engine that writes no checkpoints, on a disk with `free` bytes besides the cushion.
-    private func engine(free: Int, _ change: (inout EngineConfiguration) -> Void = { _ in }) throws -> TestEngine {
+    private func engine(
+        free: Int, version: ClusterVersion = .oldest, _ change: (inout EngineConfiguration) -> Void = { _ in }
+    ) throws -> TestEngine {
         self.disk.free.store(free + (1 << 20), ordering: .relaxed)
-        return try TestEngine { [disk] in
+        return try TestEngine(version: version) { [disk] in
             ($0.freeSpace, $0.checkpointIdleLimit) = ({ disk.measure($0) }, .seconds(3600))
             change(&$0)
         }
@@ -70,9 +72,7 @@ struct EngineSpaceTests {
 
     @Test func largeTransactionsOfSeveralDatabasesShareTheFreeSpace() throws {
         // Each one needs about 100 KB in its file, and as much in the log.
-        let engine = try self.engine(free: 300_000) {
-            ($0.usesParts, $0.partPages, $0.memoryPages) = ({ true }, 2, 2)
-        }
+        let engine = try self.engine(free: 300_000, version: .parts) { ($0.partPages, $0.memoryPages) = (2, 2) }
         let sql = "CREATE TABLE t AS SELECT zeroblob(100000)"
         engine.log.change { $0.commitsImmediately = false }
         let first = try engine.session("one").startExec(sql)
@@ -109,7 +109,7 @@ struct EngineSpaceTests {
     }
 
     @Test func followersAreAskedForTheGrowthOnceAndForTheWholeBatchFirst() throws {
-        let engine = try TestEngine { ($0.usesParts, $0.partPages) = ({ true }, 10) }
+        let engine = try TestEngine(version: .parts) { $0.partPages = 10 }
         let session = try engine.session()
         // Page 1, the root of the table, and 24 overflow pages.
         try session.exec("CREATE TABLE t AS SELECT zeroblob(100000) AS a")
@@ -120,9 +120,8 @@ struct EngineSpaceTests {
     }
 
     @Test func leaderThatIsShortOfSpaceFreesItsLogFirst() throws {
-        let engine = try self.engine(free: 0) { [disk] in
-            $0.lacksSpace = { disk.free.store(64 << 20, ordering: .relaxed) }
-        }
+        let engine = try self.engine(free: 0)
+        engine.log.change { [disk] in $0.reclaimSpace = { disk.free.store(64 << 20, ordering: .relaxed) } }
         engine.log.change { $0.footprint = LogFootprint(surplus: 64 << 20, canShrink: true) }
         try engine.session().exec("CREATE TABLE t AS SELECT zeroblob(100000)")
     }

@@ -27,11 +27,11 @@ final class DamagedDatabases: Sendable {
 
     let isLeader = Atomic<Bool>(false)
     private let databases = Mutex<[DatabaseKey: Damage]>([:])
-    private let hasOtherCopies: @Sendable () -> Bool
+    private let replicator: any Replicator
     private let events: @Sendable (EngineEvent) -> Void
 
-    init(hasOtherCopies: @escaping @Sendable () -> Bool, events: @escaping @Sendable (EngineEvent) -> Void) {
-        self.hasOtherCopies = hasOtherCopies
+    init(replicator: any Replicator, events: @escaping @Sendable (EngineEvent) -> Void) {
+        self.replicator = replicator
         self.events = events
     }
 
@@ -93,7 +93,7 @@ final class DamagedDatabases: Sendable {
 
     private func error(_ damage: Damage) -> EngineError {
         let advice: String
-        if !self.hasOtherCopies() {
+        if !self.replicator.hasOtherCopies {
             advice = "no other node can take over, so delete nothing, and see docs/recovery.md"
         } else if damage.isUnavailable, self.isLeader.load(ordering: .relaxed) {
             advice =

@@ -56,7 +56,7 @@ extension Database {
     /// Reports it if the open file has lost its name, so that the next start would not find it.
     func checkName() {
         guard self.pager.ifOpen({ rp_is_displaced($0) }) == true else { return }
-        if self.parts.configuration.hasOtherCopies() {
+        if self.parts.replicator.hasOtherCopies {
             self.setDamaged("the file \(self.path) is damaged: it was removed or replaced")
         } else if self.state.withLock({ !exchange(&$0.checkpoint.isFileRemoved, with: true) }) {
             // Continue, because stopping would discard the only copy.

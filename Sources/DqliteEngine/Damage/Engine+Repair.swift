@@ -153,7 +153,7 @@ extension Engine {
         let job = DatabaseJob {
             let command = FramesCommand.deletion(of: key.name, schemaVersion: self.configuration.newSchemaVersion())
             do throws(ProposalRejection) {
-                try self.parts.replicator.propose(command, term: term) { result in
+                try self.parts.replicator.propose(command, demand: SpaceDemand(), term: term) { result in
                     switch result {
                     case .failure(let failure): fail(OverlayLoss(failure).error(outcome: .unknown))
                     case .success(let index):

@@ -94,7 +94,7 @@ extension Engine {
         }
         // No file that an operator could put back would restore a lost database.
         let problems = self.damage.filter { checkpoints[$0.key]?.isLost != true }.values
-        guard let problem = problems.min(), !self.configuration.hasOtherCopies() else { return }
+        guard let problem = problems.min(), !self.parts.replicator.hasOtherCopies else { return }
         _ = self.closeDatabases()
         throw EngineError(code: FailureCode.corrupt, message: problem)
     }

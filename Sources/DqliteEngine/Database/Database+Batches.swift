@@ -13,7 +13,7 @@ extension Database {
     /// - Returns: `true` if the overlay accepts more transactions now. If `false`, the lane is woken later.
     func maintainOverlay() -> Bool {
         let configuration = self.parts.configuration
-        self.pager.limitTransactions(toPages: configuration.transactionLimit / 4096)
+        self.pager.limitTransactions(toPages: self.parts.transactionLimit / 4096)
         while let cut = self.nextCut(), self.propose(cut) {}
         let (generation, hasOverlay, wantsRebuild, isBusy, holdsWriters, due, isAbandoned) = self.state.withLock {
             (
@@ -106,12 +106,9 @@ extension Database {
             if cut.part.isFirst, command == nil { try self.reserveSpace(for: cut.batch) }
             command = command ?? FramesCommand.bytes(of: cut.part, of: cut.batch, in: self.name)
             guard let command else { throw .failed("cannot read the pages of a large transaction from the disk") }
-            let completion = { @Sendable [cut] in self.completed(cut, $0) }
-            if let disks = self.parts.disks {
-                let demand = self.demand(of: cut.part, of: cut.batch)
-                try disks.propose(command, demand: demand, term: cut.term, completion: completion)
-            } else {
-                try self.parts.replicator.propose(command, term: cut.term, completion: completion)
+            let demand = self.demand(of: cut.part, of: cut.batch)
+            try self.parts.replicator.propose(command, demand: demand, term: cut.term) { [cut] in
+                self.completed(cut, $0)
             }
             self.state.withLock { $0.unfinishedTerm = cut.part.isLast ? nil : cut.term }
             self.usedLog(command.count, isLast: cut.part.isLast)

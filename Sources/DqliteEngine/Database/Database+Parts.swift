@@ -30,7 +30,7 @@ extension Database {
 
     func firstPart(of batch: Batch) -> HeldPart {
         let size = self.parts.configuration.partPages
-        let isSplit = batch.pageCount > size && self.parts.configuration.usesParts()
+        let isSplit = batch.pageCount > size && self.parts.usesParts
         return HeldPart(batch: batch, part: Part(count: isSplit ? (batch.pageCount + size - 1) / size : 1))
     }
 
@@ -49,7 +49,7 @@ extension Database {
 
     func report(_ part: Part, of batch: Batch) {
         let size = batch.pageCount * Int(RP_PAGE_SIZE)
-        self.parts.configuration.progressed(self.name, size * (part.position + 1) / part.count, size)
+        self.parts.events(.progressed(database: self.name, done: size * (part.position + 1) / part.count, total: size))
     }
 
     /// Frees this node's own batch if its last part will never be proposed.
@@ -68,7 +68,7 @@ extension Database {
         let term = self.state.withLock { $0.unfinishedTerm == $0.term ? $0.term : nil }
         if let term, let command = FramesCommand.bytes(of: Part(count: 2), of: nil, in: self.name) {
             do throws(ProposalRejection) {
-                try self.parts.replicator.propose(command, term: term) { _ in }
+                try self.parts.replicator.propose(command, demand: SpaceDemand(), term: term) { _ in }
             } catch .queueFull, .noSpace {
                 return self.wakeLane(at: self.parts.clock.now + .milliseconds(100))
             } catch {
@@ -119,7 +119,7 @@ extension Database {
             code = ResultCode(SQLITE_FULL)
         }
         if code.value == SQLITE_FULL {
-            self.parts.configuration.lacksSpace()
+            self.parts.replicator.reclaimSpace()
             guard self.pager.statistics.memory < self.parts.configuration.hardMemoryLimit else {
                 let text = "the disk has no space for the pages of a large transaction on \(self.path)"
                 return Obstacle(error: EngineError(code: FailureCode.full, message: text), database: self)

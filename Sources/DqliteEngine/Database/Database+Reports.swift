@@ -23,17 +23,15 @@ extension Database {
 
     /// Reports an event of a session, unless it has closed. Call this without a lock.
     func report(_ session: UInt64, as event: (SessionReport) -> SessionEvent) {
-        guard let receive = self.parts.configuration.sessionEvents,
-            let session = self.state.withLock({ $0.sessions[session] })
+        guard let session = self.state.withLock({ $0.sessions[session] })
         else { return }
-        receive(event(self.reports(of: [session])[0]))
+        self.parts.events(.session(event(self.reports(of: [session])[0])))
     }
 
     func reportLimit(_ reason: String, of session: UInt64) { self.report(session) { .limit($0, reason: reason) } }
 
     /// Reports the session that keeps another one from the write lock, if it has held the lock for this long.
     func reportLockTimeout(of waiter: UInt64, ifHeldFor duration: Duration) {
-        guard let receive = self.parts.configuration.sessionEvents else { return }
         let now = self.parts.clock.now
         let sessions = self.state.withLock { state -> [any DatabaseSession] in
             guard let holder = state.queue.holder, holder.owner != waiter, holder.since + duration <= now else {
@@ -43,7 +41,7 @@ extension Database {
         }
         guard sessions.count == 2 else { return }
         let reports = self.reports(of: sessions)
-        receive(.lockTimeout(holder: reports[0], waiter: reports[1]))
+        self.parts.events(.session(.lockTimeout(holder: reports[0], waiter: reports[1])))
     }
 }
 

@@ -54,7 +54,7 @@ extension Database {
             }
         }
         // Older nodes owe their files as much as this node does, and have no spill file yet.
-        if isLarge, let shortage = configuration.shortageOnOthers(self.parts.space.promised + size) {
+        if isLarge, let shortage = self.parts.replicator.shortageOnOthers(of: self.parts.space.promised + size) {
             throw .noSpace(shortage)
         }
     }

@@ -14,8 +14,6 @@ struct EngineParts: Sendable {
     let checkpointPool: WorkerPool
     let clock: AlarmClock
     let replicator: any Replicator
-    /// The same object, if it knows about disks.
-    let disks: (any ReplicatorWithDisks)?
     let checkpointGate = CheckpointGate()
     let temporaryFiles: TemporaryFiles
     let sessionMemory: SessionMemory
@@ -29,6 +27,15 @@ struct EngineParts: Sendable {
     let postponement = Monitor<(database: ObjectIdentifier, end: Instant)?>(nil)
     let writeSessions = Monitor(WriteSessions())
     let events: @Sendable (EngineEvent) -> Void
+
+    /// Whether the cluster accepts batches in parts.
+    var usesParts: Bool { self.replicator.clusterVersion >= .parts }
+
+    /// The current limit for the pages of a transaction, in bytes.
+    var transactionLimit: Int {
+        let limit = self.usesParts ? EngineConfiguration.largestTransaction : self.configuration.maximumEntrySize
+        return min(self.configuration.maximumTransactionSize, limit)
+    }
 }
 
 /// A replicated database: its pages, its write lock, and the responses that wait for a commit.
@@ -169,7 +176,7 @@ final class Database: AlarmTarget {
             parts.configuration.time == nil
             ? UInt32.random(in: 0...UInt32(Int32.max)) : UInt32(truncatingIfNeeded: parts.clock.now.nanoseconds) >> 1
         self.pager = try Pager(
-            path: self.path, maximumTransactionPages: parts.configuration.transactionLimit / 4096,
+            path: self.path, maximumTransactionPages: parts.transactionLimit / 4096,
             memoryPages: parts.configuration.memoryPages, schemaVersion: schemaVersion,
             temporaryFiles: parts.temporaryFiles, fileCalls: parts.configuration.fileCalls?.calls, checkpoint: progress,
             checksumPath: self.checksumPath, changes: parts.changes?.open(DatabaseKey(name), at: progress.done),

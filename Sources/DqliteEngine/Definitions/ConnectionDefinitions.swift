@@ -32,7 +32,7 @@ final class ConnectionDefinitions {
     /// The generation of the connection's overlay, or `nil` for the committed view.
     private let overlay: UInt64?
     let nodeName: String
-    private let clusterVersion: @Sendable () -> ClusterVersion
+    private let replicator: any Replicator
     /// The names that the connection lacks, or `nil` if it has not received any definitions yet.
     private(set) var removed: Set<DefinitionKey>?
     /// The names for which the connection has lost SQLite's own definitions.
@@ -55,7 +55,7 @@ final class ConnectionDefinitions {
         let configuration = database.parts.configuration
         (self.own, self.ledger) = (configuration.definitions, database.definitions)
         self.overlay = view == .overlay ? database.generation : nil
-        (self.nodeName, self.clusterVersion) = (configuration.nodeName, configuration.clusterVersion)
+        (self.nodeName, self.replicator) = (configuration.nodeName, database.parts.replicator)
         #if PlantedDefects
             self.defects = configuration.defects
         #endif
@@ -189,7 +189,7 @@ final class ConnectionDefinitions {
     /// Returns `true` if all members would keep to a record with this name. Older ones cannot hide SQLite's own.
     func canRecord(_ key: DefinitionKey) -> Bool {
         let isNew = Definitions.ofSQLite[key] != nil && self.record.versions[key] == nil
-        return self.clusterVersion() >= (isNew ? .replacedDefinitions : .definitions)
+        return self.replicator.clusterVersion >= (isNew ? .replacedDefinitions : .definitions)
     }
 
     /// Throws an error unless ``canRecord(_:)`` accepts all these names.
@@ -246,7 +246,7 @@ final class ConnectionDefinitions {
     func replaceRecord(with record: DefinitionRecord) {
         self.changesSchema = false
         guard let overlay = self.overlay else { return }
-        self.ledger.commit(self.clusterVersion() >= .definitions ? record : self.record, onOverlay: overlay)
+        self.ledger.commit(self.replicator.clusterVersion >= .definitions ? record : self.record, onOverlay: overlay)
     }
 
     // MARK: Other versions

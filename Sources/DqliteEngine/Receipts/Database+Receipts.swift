@@ -49,7 +49,7 @@ extension Engine {
     /// Returns the number of a new exactly-once session, or `nil` if this node is not the leader, or needs a new term.
     package func beginWriteSession() -> UInt64? {
         let (number, term) = self.parts.writeSessions.withLock { ($0.begin(), $0.term) }
-        if number == nil, let term { self.parts.configuration.endTerm(term) }
+        if number == nil, let term { self.parts.replicator.endTerm(term) }
         return number
     }
 }

@@ -19,7 +19,7 @@ extension StatementRunner {
         if reason.isLimit { return self.database.reportLimit(EngineError(reason).message, of: self.number) }
         guard case .awaitsWriteLock? = self.execution?.stage else { return }
         switch reason {
-        case .tooManyWriters: self.configuration.sessionEvents?(.overload(database: self.database.name))
+        case .tooManyWriters: self.database.parts.events(.session(.overload(database: self.database.name)))
         // A holder that has only just got the lock is not the cause.
         case .writeTimeout(let waited, _), .timedOut(let waited):
             self.database.reportLockTimeout(of: self.number, ifHeldFor: waited / 8)

@@ -31,7 +31,7 @@ extension StatementRunner {
         if code.primary == SQLITE_AUTH, let rejection = self.connection?.authorizer.rejection { return rejection }
         if UInt64(code.value) == FailureCode.busySnapshot { return Self.snapshotIsStale.message }
         if code.primary == SQLITE_FULL, self.connection?.takeLimitHit() ?? false {
-            let limit = self.configuration.transactionLimit
+            let limit = self.database.parts.transactionLimit
             let advice =
                 switch limit {
                 case EngineConfiguration.largestTransaction: ""
@@ -50,7 +50,7 @@ extension StatementRunner {
         }
         // SQLite has this error for a table without free rowids too.
         if code.primary == SQLITE_FULL, rp_take_disk_full() {
-            self.configuration.lacksSpace()
+            self.database.parts.replicator.reclaimSpace()
             return "database or disk is full: the node has no space for the temporary files of the statement; it now "
                 + "removes old log entries, so try again, or free some disk space"
         }

@@ -14,7 +14,7 @@ final class SessionLog: Sendable {
 
     init(logger: Logger, refusals: NodeMetrics.Tally = .init()) { (self.logger, self.refusals) = (logger, refusals) }
 
-    @Sendable func log(_ event: SessionEvent) {
+    func log(_ event: SessionEvent) {
         switch event {
         case .slow(let session):
             self.log(.slow, .notice, "A statement is slow", about: session.database + "/" + session.statement) {

@@ -14,7 +14,7 @@ import Synchronization
 /// leaves the event to the driver's thread, because it must not block.
 ///
 /// The simulator starts no threads. It calls ``begin(_:)`` instead of ``start(_:)``, and then ``step(isDue:)``.
-package final class RaftDriver: ReplicatorWithDisks {
+package final class RaftDriver: Replicator {
     /// Callbacks of the driver to its node. They are called on any thread and must not block.
     package struct Delegate: Sendable {
         /// Called with the reason when the node has to stop.
@@ -29,6 +29,7 @@ package final class RaftDriver: ReplicatorWithDisks {
         /// Called once after ``RaftCore/Event/damaged``, when the cluster no longer needs this node's log and vote.
         package var mayReplaceData: @Sendable () -> Void = {}
         package var noticed: @Sendable (RaftCore.Notice) -> Void = { _ in }
+        var olderVoters: OlderVoters?
         /// Called under the driver's lock, before the driver performs the work.
         package var willPerform: (@Sendable (RaftCore.Work, Raft) -> Void)?
     }
@@ -358,13 +359,6 @@ package final class RaftDriver: ReplicatorWithDisks {
 
     // MARK: Replicator
 
-    package func propose(
-        _ command: [UInt8], term: Term,
-        completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
-    ) throws(ProposalRejection) {
-        try self.propose(command, demand: SpaceDemand(), term: term, completion: completion)
-    }
-
     package func footprint(needing needed: LogIndex?) -> LogFootprint { self.log.footprint(needing: needed) }
 
     package func propose(
@@ -444,6 +438,16 @@ package final class RaftDriver: ReplicatorWithDisks {
             if self.defect == .releasesTooMuch { return self.append(.release(self.applier.applied)) }
         #endif
         self.append(.release(index))
+    }
+
+    package var clusterVersion: ClusterVersion { self.published.withLock { $0.configuration.version } }
+
+    package func endTerm(_ term: Term) { self.append(.endTerm(term)) }
+
+    package func reclaimSpace() { self.append(.diskIsFull) }
+
+    package func shortageOnOthers(of size: Int) -> String? {
+        self.delegate.olderVoters?.shortage(of: size, self.inspect { $0.raft.capacities }, in: self.view.configuration)
     }
 
     package func removed(_ database: String) { self.log.deletedDatabase(database) }

@@ -23,7 +23,7 @@ final class LargeWriteLog: Sendable {
     var count: Int { self.writes.withLock { $0.count } }
 
     /// Records that `done` of `total` bytes are committed.
-    @Sendable func progressed(_ database: String, done: Int, total: Int) {
+    func progressed(_ database: String, done: Int, total: Int) {
         let isShown = self.writes.withLock { writes in
             if writes.count >= Self.maximumWrites, writes[database] == nil { writes = [:] }
             var write = writes[database].flatMap { $0.done < done ? $0 : nil } ?? Write()

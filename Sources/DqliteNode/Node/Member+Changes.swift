@@ -85,7 +85,7 @@ extension Member {
             !Succession(report, consensus).candidates.isEmpty
         else { return }
         let others = report.members.filter { $0.follows && $0.silence < consensus.electionTimeout * 2 }
-        let answers = await self.reports(of: others.map(\.address))
+        let answers = await self.configuration.peers.reports(of: others.map(\.address))
         // The voter may have returned while the others were asked.
         guard let now = try? await self.reportOfRaft(),
             now.members.contains(where: { $0.id == absent.id && $0.silence >= delay }),

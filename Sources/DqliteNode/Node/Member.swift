@@ -116,6 +116,9 @@ final class Member: Sendable {
             }
             delegate.servingChanged = { isLeading in state.change { $0.isApplierLeading = isLeading } }
             delegate.mayReplaceData = { state.change { $0.mayReplaceData = true } }
+            delegate.olderVoters = OlderVoters(
+                peers: configuration.peers, transport: transport, tasks: self.tasks,
+                segmentSize: configuration.storage.logSegmentSize)
             self.driver = RaftDriver(
                 id: self.id,
                 settings: RaftCore.Settings(
@@ -131,7 +134,7 @@ final class Member: Sendable {
     /// Recovers the databases, and starts Raft. Blocks on disk I/O.
     func begin() throws {
         let lacksDigest = self.log.status.checkpoints.values.contains { $0.digest == 0 }
-        self.driver.awaitsComparison.store(lacksDigest && self.hasOtherVoters, ordering: .relaxed)
+        self.driver.awaitsComparison.store(lacksDigest && self.driver.hasOtherVoters, ordering: .relaxed)
         let engine = try self.makeEngine(applied: self.start.applied)
         do {
             self.snapshots.serve(self)
@@ -147,18 +150,8 @@ final class Member: Sendable {
         var configuration = self.configuration.engine(of: self.id, in: self.directory.databases)
         configuration.checksumDirectory = self.directory.checksums
         configuration.recordsChanges = self.configuration.continuousBackup.isEnabled
-        configuration.hasOtherCopies = { [weak self] in self?.hasOtherCopies ?? false }
-        configuration.usesParts = { [weak driver = self.driver] in
-            driver.map { $0.view.configuration.version >= .parts } ?? false
-        }
         configuration.definitions = try self.configuration.definitions.get()
-        configuration.clusterVersion = { [weak driver = self.driver] in driver?.view.configuration.version ?? .oldest }
         configuration.nodeName = "node \(self.id) at \(self.address)"
-        configuration.lacksSpace = { [weak driver = self.driver] in driver?.append(.diskIsFull) }
-        configuration.endTerm = { [weak driver = self.driver] in driver?.append(.endTerm($0)) }
-        configuration.shortageOnOthers = { [weak self] in self?.shortageOnOthers(of: $0) }
-        configuration.progressed = LargeWriteLog(logger: self.logger).progressed
-        configuration.sessionEvents = SessionLog(logger: self.logger, refusals: self.metrics.refusedWrites).log
         configuration.slowStatement = min(self.configuration.storage.slowStatement, .seconds(365 * 86_400))
         // An ID from another member, or from before a restart, must not name a session of this engine.
         configuration.sessionNumberBase = .random(in: (1 << 44)..<(15 << 44))
@@ -168,7 +161,13 @@ final class Member: Sendable {
         let engine = try Engine(
             configuration: configuration, replicator: self.driver,
             checkpoints: try self.log.checkpoints(ofFilesIn: self.directory.databases)
-        ) { [weak self] in self?.handle($0) }
+        ) { [weak self, log = EngineLog(logger: self.logger, refusals: self.metrics.refusedWrites)] event in
+            log.record(event)
+            if case .damaged(let database, let problem) = event { self?.found(problem, in: DatabaseKey(database)) }
+            if case .failed(let error) = event {
+                self?.state.fail(DqliteNodeError(.engine, "the storage has failed", error).message)
+            }
+        }
         do {
             try engine.recover(from: self.log, through: applied)
         } catch {
@@ -178,32 +177,6 @@ final class Member: Sendable {
         self.watchers.newest.raise(to: applied)
         self.engines.engine = engine
         return engine
-    }
-
-    private func handle(_ event: EngineEvent) {
-        switch event {
-        case .checkpointFailed(let database, let reason):
-            self.logger.warning(
-                "Cannot write a checkpoint; retrying later",
-                metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
-        case .checkpointRecovered(let database):
-            self.logger.notice("Checkpoints work again", metadata: ["dqlite.database": "\(database)"])
-        case .fileRemoved(let path):
-            self.logger.error(
-                "A database file was removed; save a backup before this node stops, because it will not start again",
-                metadata: ["file.path": "\(path)"])
-        case .damaged(let database, let problem): self.found(problem, in: DatabaseKey(database))
-        case .snapshotClosed(let database, let pages):
-            self.logger.warning(
-                "Closed an old read snapshot to free memory",
-                metadata: ["dqlite.database": "\(database)", "dqlite.pages": "\(pages)"])
-        case .overlayLost(let database, let reason):
-            self.logger.log(
-                level: event.isChangeOfLeader ? .notice : .error, "Discarded writes that were not replicated",
-                metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
-        case .failed(let error):
-            self.state.fail(DqliteNodeError(.engine, "the storage has failed", error).message)
-        }
     }
 
     /// Transfers leadership to another voter, or to the one with the most complete log if `target` is `nil`.
@@ -364,14 +337,6 @@ extension Member {
             try self.directory.setIdentity(
                 nodeID: self.id.rawValue, address: self.address, promise: self.configuration.promise)
         }
-    }
-
-    /// Whether another node could become the leader.
-    var hasOtherVoters: Bool {
-        // The driver has no view until it has started.
-        let voters = self.driver.view.configuration.voters
-        let first = self.start.configurations.last?.configuration.voters ?? []
-        return (voters.isEmpty ? first : voters).contains { $0 != self.id }
     }
 
     /// Whether the node is the only voter of its cluster.

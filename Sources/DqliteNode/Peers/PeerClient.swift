@@ -50,6 +50,11 @@ struct PeerClient: Sendable {
         return answers.withLock { $0 }
     }
 
+    /// Returns the reports of the nodes at these addresses that respond within 2 seconds.
+    func reports(of addresses: [String]) async -> [NodeReport] {
+        await self.askAll(addresses, StatusRequest()).values.compactMap { try? $0.get().report }
+    }
+
     /// Asks the nodes at these addresses for the leader, one after the other, and returns the leader's response.
     func askLeader<Message: AnyRequestWithResponse>(
         knownTo addresses: [String], _ request: Message

@@ -7,29 +7,11 @@ import NIOCore
 
 /// Repairs damaged databases one by one, while the node keeps its log, its vote, and its other databases (rule 45).
 extension Member {
-    /// The newest configuration in the log. After a snapshot, the engine opens before Raft has learned of it.
-    private var storedConfiguration: Configuration {
-        (try? self.log.status.configurations.last?.decoded()) ?? Configuration()
-    }
-
-    /// The other members that have copies of the databases.
-    private var otherCopies: [NodeID] {
-        self.storedConfiguration.servers.filter { $0.id != self.id && $0.role != .spare }.map(\.id)
-    }
-
-    /// Whether the version of the cluster allows the repair of single databases, and snapshots without some.
-    var repairsSingleDatabases: Bool { self.storedConfiguration.version >= .databaseRepairs }
-
-    /// Whether another node can take over or provide a copy if a database is damaged.
-    var hasOtherCopies: Bool {
-        self.hasOtherVoters || (self.repairsSingleDatabases && !self.otherCopies.isEmpty)
-    }
-
     /// Reports a damaged database, and begins its repair, or that of the whole node if the cluster is too old.
     func found(_ problem: String, in key: DatabaseKey) {
         let damage = Damage(problem: problem, isDifference: self.repairs.majority(for: key) != nil)
         // A snapshot with a lost database can begin before the entry that has raised the version.
-        guard self.repairsSingleDatabases || self.log.status.checkpoints[key]?.isLost == true else {
+        guard self.driver.repairsSingleDatabases || self.log.status.checkpoints[key]?.isLost == true else {
             return self.found(damage)
         }
         self.logger.log(damage, in: key)
@@ -79,9 +61,9 @@ extension Member {
             try await repair.beginAgain(atDeletion: deletion)
             return self.id
         }
-        let (others, majority) = (self.otherCopies.shuffled(), self.repairs.majority(for: key) ?? [])
+        let (others, majority) = (self.driver.otherCopies.shuffled(), self.repairs.majority(for: key) ?? [])
         // A spare may still have a copy from an earlier role, which it would not give up for a snapshot.
-        let spares = self.storedConfiguration.servers.filter { $0.id != self.id && $0.role == .spare }.map(\.id)
+        let spares = self.driver.storedConfiguration.servers.filter { $0.id != self.id && $0.role == .spare }.map(\.id)
         var (reasons, silent) = ([String](), Set<NodeID>())
         for node in others.filter({ majority.contains($0.rawValue) })
             + others.filter({ !majority.contains($0.rawValue) }) + spares
@@ -100,7 +82,7 @@ extension Member {
                 repair = try await DatabaseRepair(of: key, in: engine, self)
             }
         }
-        let (lacking, voters) = (self.repairs.membersWithoutCopy(of: key), self.storedConfiguration.voters)
+        let (lacking, voters) = (self.repairs.membersWithoutCopy(of: key), self.driver.storedConfiguration.voters)
         let isMajority = Quorum.isMajority(voters.count { $0 == self.id || lacking.contains($0) }, of: voters.count)
         engine.setUnavailable(isMajority && lacking.union(silent).isSuperset(of: others), key)
         // A single node waits for no copy, and its log is all that it has.

@@ -36,7 +36,7 @@ extension Member {
             // A single node continues, because only its memory may still have all the data. So does one that can still
             // store entries, because the others may need its vote (rule 46).
             let (isAlone, awaitsTurn) = (
-                !self.hasOtherVoters, self.driver.view.configuration.version >= .databaseRepairs
+                !self.driver.hasOtherVoters, self.driver.view.configuration.version >= .databaseRepairs
             )
             let stops = { @Sendable (isOld: Bool) in !isAlone && !(isOld && awaitsTurn) }
             while try await !DqliteNode.blocking({ try self.log.scan(maximumSize: Self.scanStep, stops: stops) }) {

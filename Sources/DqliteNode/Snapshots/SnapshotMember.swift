@@ -52,7 +52,7 @@ extension Member: SnapshotMember {
         if self.state.current.isDisputed || self.driver.awaitsComparison.load(ordering: .relaxed) {
             throw SnapshotError(.cancelled, "this node's data differs from another copy, or was not compared yet")
         }
-        let logStart = self.repairsSingleDatabases ? self.log.firstIndex.previous : nil
+        let logStart = self.driver.repairsSingleDatabases ? self.log.firstIndex.previous : nil
         let copy = try engine.beginCopy(reportingLossesWith: logStart, keepEntries: keepEntries)
         return (copy.start, EngineSnapshotSource(copy))
     }

@@ -49,11 +49,6 @@ extension Member {
         }
     }
 
-    /// Returns the reports of the nodes at these addresses that respond within 2 seconds.
-    func reports(of addresses: [String]) async -> [NodeReport] {
-        await self.configuration.peers.askAll(addresses, StatusRequest()).values.compactMap { try? $0.get().report }
-    }
-
     /// Returns why this node is not a member that has current data, or `nil` if it is one. Takes up to a second.
     func obstacleToReadiness() async -> String? {
         if self.removal.withLock({ $0 != nil }) { return "this node was removed from the cluster" }

@@ -41,7 +41,7 @@ struct ComparisonTrial {
         let definitions = self.hasDefinitions ? try ComparedDefinitions.forEngine() : .none
         let start = RandomSQL.start + (self.hasDefinitions ? ComparedDefinitions.start : [])
         // Without threads and time, a seed always has the same result, even if the machine is busy.
-        let engine = try TestEngine {
+        let engine = try TestEngine(version: .newest) {
             $0.time = { MonotonicInstant(.zero) }
             $0.writeTimeout = .zero
             // Do not cache statements, because plain SQLite compiles them again for each run. A cached statement that
@@ -49,7 +49,7 @@ struct ComparisonTrial {
             $0.statementCacheCapacity = 0
             $0.maximumIdleWriters = self.closesConnections ? 1 : 256
             $0.runsShortReadsOnCaller = self.seed % 3 == 0
-            ($0.definitions, $0.clusterVersion) = (definitions, { .newest })
+            $0.definitions = definitions
         }
         engine.log.change { $0.commitsImmediately = false }
         defer { engine.engine.abandon() }

@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 /// An in-memory log. The test decides which entries are committed and which are lost.
-final class MemoryReplicator: ReplicatorWithDisks {
+final class MemoryReplicator: Replicator {
     typealias Completion = @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
 
     struct State {
@@ -29,6 +29,11 @@ final class MemoryReplicator: ReplicatorWithDisks {
         /// The demand of each proposal.
         var demands: [SpaceDemand] = []
         var footprint = LogFootprint()
+        var version = ClusterVersion.oldest
+        var hasOtherCopies = false
+        /// The number of bytes that the other nodes can store.
+        var spaceOfOthers = Int.max
+        var reclaimSpace: @Sendable () -> Void = {}
         /// The requests for proof of leadership, which the test answers itself unless this is `nil`.
         var confirmations: [@Sendable (Bool) -> Void]?
     }
@@ -74,16 +79,24 @@ final class MemoryReplicator: ReplicatorWithDisks {
         engine.lead(in: term)
     }
 
+    var clusterVersion: ClusterVersion { self.state.withLock { $0.version } }
+    var hasOtherCopies: Bool { self.state.withLock { $0.hasOtherCopies } }
+
+    func removed(_ database: String) {}
+    func endTerm(_ term: Term) {}
+
+    func reclaimSpace() { self.now.reclaimSpace() }
+
+    func shortageOnOthers(of size: Int) -> String? {
+        size > self.now.spaceOfOthers ? "the others lack disk space" : nil
+    }
+
     func footprint(needing needed: LogIndex?) -> LogFootprint { self.state.withLock { $0.footprint } }
 
     func propose(_ command: [UInt8], demand: SpaceDemand, term: Term, completion: @escaping Completion)
         throws(ProposalRejection)
     {
         self.state.withLock { $0.demands.append(demand) }
-        try self.propose(command, term: term, completion: completion)
-    }
-
-    func propose(_ command: [UInt8], term: Term, completion: @escaping Completion) throws(ProposalRejection) {
         let refusal = self.state.withLock { state -> ProposalRejection? in
             if let refusal = state.refusal { return refusal }
             guard state.term == term || (state.ignoresTerm && state.term != nil) else { return .notLeader }

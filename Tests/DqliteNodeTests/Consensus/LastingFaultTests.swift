@@ -157,7 +157,7 @@ import Testing
             return report
         }
         func shortage(_ size: Int, dispensable: Int) -> String? {
-            Member.shortage(of: size << 20, in: reports, dispensable: dispensable, segmentSize: 50 << 20)
+            OlderVoters.shortage(of: size << 20, in: reports, dispensable: dispensable, segmentSize: 50 << 20)
         }
         // Each log can take another file of 50 MiB.
         #expect(shortage(450, dispensable: 1) == nil)

@@ -108,7 +108,7 @@ import Testing
             while true {
                 do throws(ProposalRejection) {
                     let command = [UInt8](repeating: 1, count: 200_000)
-                    return try self.driver.propose(command, term: term) { _ in completion() }
+                    return try self.driver.propose(command, demand: SpaceDemand(), term: term) { _ in completion() }
                 } catch .queueFull {
                     sched_yield()
                 } catch {
@@ -223,7 +223,7 @@ import Testing
             let before = driver.log.firstIndex
             leader.files.set(.full)
             // The log may still have a file for some of these proposals.
-            for _ in 0..<8 { try? driver.propose(command, term: term) { _ in } }
+            for _ in 0..<8 { try? driver.propose(command, demand: SpaceDemand(), term: term) { _ in } }
             return (before, driver.log.firstIndex)
         }
         #expect(before == LogIndex(1))

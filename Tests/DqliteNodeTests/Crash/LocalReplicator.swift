@@ -6,7 +6,7 @@ import Synchronization
 @testable import DqliteNode
 
 /// A replicator for a single node. An entry is committed once it is durable in the node's own log.
-final class LocalReplicator: Replicator {
+final class LocalReplicator: LoneReplicator {
     private struct State {
         /// The term in which the node is the leader, or `nil` if it is not the leader.
         var term: Term?
@@ -64,7 +64,7 @@ final class LocalReplicator: Replicator {
     // MARK: Replicator
 
     func propose(
-        _ command: [UInt8], term: Term,
+        _ command: [UInt8], demand: SpaceDemand, term: Term,
         completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
     ) throws(ProposalRejection) {
         // The lock keeps concurrent proposals from getting the same index.

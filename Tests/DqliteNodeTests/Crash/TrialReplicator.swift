@@ -24,7 +24,7 @@ enum CrashDefect {
 ///
 /// If `peersCommit` is `true`, it acts like a cluster in which faster peers commit entries before the node's own log
 /// has them.
-final class TrialReplicator: Replicator {
+final class TrialReplicator: LoneReplicator {
     private struct State {
         var committed: [LogIndex: [UInt8]] = [:]
         /// Entries that peers committed but the log does not have yet.
@@ -67,11 +67,11 @@ final class TrialReplicator: Replicator {
     var committed: [LogIndex: [UInt8]] { self.state.withLock { $0.committed } }
 
     func propose(
-        _ command: [UInt8], term: Term,
+        _ command: [UInt8], demand: SpaceDemand, term: Term,
         completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
     ) throws(ProposalRejection) {
         guard self.peersCommit else {
-            return try self.local.propose(command, term: term) { result in
+            return try self.local.propose(command, demand: demand, term: term) { result in
                 if case .success(let index) = result { self.state.withLock { $0.committed[index] = command } }
                 completion(result)
                 // By now, the engine has applied the command.

@@ -148,13 +148,14 @@ final class SnapshotFollower {
 }
 
 /// A replicator that rejects proposals, because the node is a follower.
-private final class FollowingReplicator: Replicator {
+private final class FollowingReplicator: LoneReplicator {
     private let log: Log
 
     init(_ log: Log) { self.log = log }
 
     func propose(
-        _ command: [UInt8], term: Term, completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
+        _ command: [UInt8], demand: SpaceDemand, term: Term,
+        completion: @escaping @Sendable (Result<LogIndex, ReplicationFailure>) -> Void
     ) throws(ProposalRejection) { throw .notLeader }
 
     var durableIndex: LogIndex { self.log.status.durableIndex }

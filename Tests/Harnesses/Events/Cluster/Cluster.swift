@@ -61,7 +61,10 @@ final class Cluster: @unchecked Sendable {
         }
         let first = Entry(
             index: LogIndex(1), term: Term(1), kind: .configuration,
-            data: Configuration(cluster: ClusterID(created: 1, number: 1), servers: servers).encoded())
+            data: Configuration(
+                cluster: ClusterID(created: 1, number: 1), servers: servers,
+                version: plan.partPages == nil ? .oldest : .newest
+            ).encoded())
         self.checks.begin(with: first)
         for host in voters { Self.bootstrap(host, first, plan.log) }
         for host in self.hosts { self.start(host) }

@@ -57,17 +57,14 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         configuration.time = { [unowned cluster] in MonotonicInstant(.microseconds(cluster.now.microseconds)) }
         configuration.fileCalls = self.fileCalls
         configuration.checksumDirectory = self.host.directory.checksumDirectory
-        configuration.hasOtherCopies = { true }
         if plan.readsFiles { configuration.softMemoryLimit = 4 * self.pageSize }
         if let pages = plan.memoryPages { configuration.hardMemoryLimit = pages * self.pageSize }
         configuration.batchesInFlight = plan.batchesInFlight
         configuration.pacesBatches = plan.pacesBatches
         if let pages = plan.partPages {
-            (configuration.partPages, configuration.memoryPages, configuration.usesParts) = (pages, pages, { true })
+            (configuration.partPages, configuration.memoryPages) = (pages, pages)
         }
         configuration.freeSpace = { _ in self.host.freeSpace }
-        configuration.lacksSpace = { driver.append(.diskIsFull) }
-        configuration.endTerm = { driver.append(.endTerm($0)) }
         if let count = plan.sessionsPerTerm { configuration.sessionsPerTerm = count }
         configuration.newSchemaVersion = { [unowned self] in Int32(1 + self.cluster.random.below(1 << 30)) }
         if self.cluster.seed.isMultiple(of: 5) { configuration.maximumIdleDatabases = 1 }
@@ -90,7 +87,7 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
             case .damaged(_, let problem): self.node.foundDamage(problem)
             case .checkpointFailed: self.cluster.checks.count("failed checkpoints")
             case .overlayLost: self.cluster.checks.count("lost overlays")
-            case .checkpointRecovered, .fileRemoved, .snapshotClosed: break
+            case .checkpointRecovered, .fileRemoved, .snapshotClosed, .progressed, .session: break
             }
         }
         engine.space.cushion = 2 * self.pageSize

@@ -122,7 +122,8 @@ final class ModelDatabase: NodeDatabase, ApplierEngine, @unchecked Sendable {
         while let overlay = self.overlay, let batch = overlay.cut.first {
             let command = batch.command
             do throws(ProposalRejection) {
-                try self.node.driver.propose(command.encoded(), term: overlay.term) { [unowned self] result in
+                try self.node.driver.propose(command.encoded(), demand: SpaceDemand(), term: overlay.term) {
+                    [unowned self] result in
                     if case .success(let index) = result { self.apply(command, at: index) }
                     self.finish(batch.responses, result)
                 }

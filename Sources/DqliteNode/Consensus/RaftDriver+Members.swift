@@ -1,0 +1,27 @@
+import DqliteLog
+import DqliteRaft
+
+/// The other members, as far as they can stand in for this node.
+extension RaftDriver {
+    /// The newest configuration in the log. After a snapshot, the engine opens before Raft has learned of it.
+    var storedConfiguration: Configuration { (try? self.log.status.configurations.last?.decoded()) ?? Configuration() }
+
+    /// The other members that have copies of the databases.
+    var otherCopies: [NodeID] {
+        self.storedConfiguration.servers.filter { $0.id != self.id && $0.role != .spare }.map(\.id)
+    }
+
+    /// Whether the version of the cluster allows the repair of single databases, and snapshots without some.
+    var repairsSingleDatabases: Bool { self.storedConfiguration.version >= .databaseRepairs }
+
+    /// Whether another node could become the leader.
+    var hasOtherVoters: Bool {
+        // The driver has no view until it has started.
+        let voters = self.view.configuration.voters
+        return (voters.isEmpty ? self.storedConfiguration.voters : voters).contains { $0 != self.id }
+    }
+
+    package var hasOtherCopies: Bool {
+        self.hasOtherVoters || (self.repairsSingleDatabases && !self.otherCopies.isEmpty)
+    }
+}

@@ -1,0 +1,16 @@
+import DqliteEngine
+import DqliteRaft
+
+/// A replicator of a node without a cluster, whose log takes no disk space.
+protocol LoneReplicator: Replicator {}
+
+extension LoneReplicator {
+    var clusterVersion: ClusterVersion { .oldest }
+    var hasOtherCopies: Bool { false }
+
+    func removed(_ database: String) {}
+    func endTerm(_ term: Term) {}
+    func footprint(needing needed: LogIndex?) -> LogFootprint { LogFootprint() }
+    func reclaimSpace() {}
+    func shortageOnOthers(of size: Int) -> String? { nil }
+}
