@@ -19,7 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - name: Check that the program has the version of the tag
-        run: grep -F "programVersion = \"$GITHUB_REF_NAME\"" Sources/DqliteNode/Node/DqliteNode+Version.swift
+        run: grep -F "programVersion = \"$GITHUB_REF_NAME\"" Sources/DqliteNode/Base/Release.swift
       - run: apt-get update && apt-get install -y make
       - run: make package && mv .build/packages packages && rm packages/SHA256SUMS
       - uses: actions/upload-artifact@v4

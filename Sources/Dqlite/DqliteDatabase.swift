@@ -265,9 +265,10 @@ public final class DqliteDatabase: Service {
         do {
             try await self.prepare()
             self.readiness.succeed(())
-        } catch {
+        } catch let error as DqliteError where error.code == .clientIsShutDown {
             // A shutdown can begin before there is a leader.
-            guard error.code == .clientIsShutDown else { throw error }
+        } catch is CancellationError {
+            throw DqliteError(.cancelled)
         }
         await running
     }
@@ -284,30 +285,29 @@ public final class DqliteDatabase: Service {
     }
 
     /// Waits for a leader that serves this database, and applies the migrations.
-    private func prepare() async throws(DqliteError) {
-        while true {
+    private func prepare() async throws {
+        var hasReportedDamage = false
+        try await Backoff.usual.retry {
             do throws(DqliteError) {
                 if self.migrations.migrations.isEmpty {
                     _ = try await self.client.onLeader.value("SELECT 1", as: Int.self)
                 } else {
                     try await self.client.migrate(self.migrations)
                 }
-                return
+                return true
             } catch {
                 // The other databases of a cluster need this node, and so does the repair of this one.
                 if error.isDamage, self.status?.servers.count != 1 {
-                    if self.migrations.migrations.isEmpty { return }
+                    if self.migrations.migrations.isEmpty { return true }
+                    guard !exchange(&hasReportedDamage, with: true) else { return false }
                     self.logger.error(
                         "The migrations wait for a good copy of the database", metadata: ["error": "\(error)"])
-                    try? await Task.sleep(for: .seconds(5))
-                    continue
+                } else if !self.client.awaitsDefinition(error) {
+                    // Without a majority, the call times out. The other nodes may start much later.
+                    guard error.mayPass else { throw error }
+                    self.logger.notice("Waiting for a leader of the cluster", metadata: ["error": "\(error)"])
                 }
-                if self.client.awaitsDefinition(error) { continue }
-                // Without a majority, the call times out. Try again, because the other nodes may start much later.
-                guard error.code == .noLeader || error.code == .deadlineExceeded || error.isTemporary else {
-                    throw error
-                }
-                self.logger.notice("Waiting for a leader of the cluster", metadata: ["error": "\(error)"])
+                return false
             }
         }
     }

@@ -56,7 +56,10 @@ extension DqliteError {
 
     /// Whether nothing was committed, and the call or the transaction may succeed if it runs again. For example, the
     /// leader has failed, another transaction held the write lock, or the call has timed out before it could run.
-    public var canBeRetried: Bool { self.outcome == .notCommitted && self.reaction(of: .program) != .fail }
+    public var canBeRetried: Bool { self.outcome == .notCommitted && self.mayPass }
+
+    /// Whether an attempt that is safe to repeat may succeed later.
+    package var mayPass: Bool { self.reaction(of: .program) != .fail }
 
     /// Whether the call was refused before its timeout, because more calls arrive than the database can run. Nothing
     /// was committed. The code is that of a timeout, so ``isBusy`` holds for a write. Repeating the call at once only

@@ -66,8 +66,7 @@ struct ClusterFlags<Members: MembersOption>: ParsableArguments {
 
     mutating func validate() throws {
         self.isNamed = !self.members.isEmpty || self.settingsFile != nil
-        let variable = NodeCommand.environment[CommandSettings.variable]
-        let path = self.settingsFile ?? (variable?.isEmpty == false ? variable : nil)
+        let path = CommandSettings.path(flag: self.settingsFile)
         let needsFile = self.settingsFile != nil || (Members.isRequired && self.members.isEmpty)
         do { if let path { self.file = try CommandSettings(file: path) } } catch {
             // The variable may be meant for a node, whose file this user cannot read.

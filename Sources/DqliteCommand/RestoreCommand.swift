@@ -103,8 +103,10 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func settings() throws -> DqliteNodeConfiguration.ContinuousBackup {
-        let path = self.settingsFile ?? NodeCommand.environment[CommandSettings.variable] ?? ""
-        let file = try path.isEmpty ? CommandSettings() : CommandSettings(file: path)
+        let file =
+            try CommandSettings.path(flag: self.settingsFile).flatMap {
+                $0.isEmpty ? nil : try CommandSettings(file: $0)
+            } ?? CommandSettings()
         var settings = try self.storage.node(file: file.backupVariables, with: [.backupTo]).continuousBackup
         settings.location = self.from ?? settings.location
         guard settings.location != nil else { throw ValidationError("Specify the location of the backup with --from.") }

@@ -18,7 +18,7 @@ package struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     package var mayQuote = false
     /// Whether the database needs a definition that this node cannot use yet (rule 67).
     package var awaitsDefinition = false
-    /// Whether the write was refused because of an overload (rule 68).
+    /// Whether the write was refused because of an overload.
     package var isOverload = false
     /// The effects of the request, if it has asked for them.
     package var end: StatementEnd?

@@ -1,4 +1,4 @@
-/// Decides which calls a queue refuses, so that an overload costs only the excess (rule 68).
+/// Decides which calls a queue refuses, so that an overload costs only the excess.
 ///
 /// The queue always serves its oldest call. It is overloaded when a call gets its turn too late to finish, and the
 /// queue has not become shorter during that wait. Calls then wait only briefly, until the excess ends.

@@ -15,12 +15,14 @@ import Testing
         self.rules = page.replacing(definition, with: "").split(separator: "\n### ").dropFirst().map { $0 }
     }
 
+    private var numbers: [Int] { self.rules.compactMap { Int($0.prefix { $0 != "." }) } }
+
     @Test func rulesAreNumberedAndNameTheirCodeAndTests() {
         #expect(self.rules.count >= 36)
+        #expect(self.numbers == Set(self.numbers).sorted() && self.numbers.count == self.rules.count)
         let names = Set(self.links.map(\.name))
         var used: Set<Substring> = []
-        for (index, rule) in self.rules.enumerated() {
-            #expect(rule.hasPrefix("\(index + 1). "))
+        for rule in self.rules {
             let text = rule.split(whereSeparator: \.isWhitespace).joined(separator: " ")
             #expect(text.contains("Enforced by [`") && text.contains("Tested by [`"), "\(text)")
             used.formUnion(rule.matches(of: /\[`([^`]+)`\]/).map(\.1))
@@ -33,7 +35,7 @@ import Testing
         for file in try SourceRulesTests.handwrittenFiles() {
             for match in try Repository.text(of: file).matches(of: /[Rr]ules? (\d+(?:(?:, | and | to )\d+)*)/) {
                 for number in match.1.split(whereSeparator: { !$0.isNumber }).compactMap({ Int($0) }) {
-                    #expect((1...self.rules.count).contains(number), "\(file) cites rule \(number)")
+                    #expect(self.numbers.contains(number), "\(file) cites rule \(number)")
                     citations += 1
                 }
             }

@@ -8,30 +8,36 @@ import Testing
         "DqliteWire": [],
         "DqliteProtocol": ["DqliteWire"],
         "DqliteFraming": ["DqliteProtocol", "DqliteWire", "NIOCore"],
+        "DqliteFiles": [],
         "DqliteLogging": ["Logging"],
         "DqliteMembership": [],
         "DqliteRaft": [],
         "DqliteSQL": [],
         "DqliteThreads": [],
         "DqliteTransport": [
-            "DqliteMembership", "DqliteThreads", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
+            "DqliteFiles", "DqliteMembership", "DqliteThreads", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL",
+            "NIOTLS",
         ],
         "DqliteCertificates": [
-            "Crypto", "DqliteMembership", "DqliteTransport", "Foundation", "FoundationEssentials", "SwiftASN1", "X509",
+            "DqliteFiles", "Crypto", "DqliteMembership", "DqliteTransport", "Foundation", "FoundationEssentials",
+            "SwiftASN1", "X509",
         ],
-        "DqliteLog": ["CChecksum", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
+        "DqliteLog": ["DqliteFiles", "CChecksum", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
         "DqliteEngine": [
-            "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteSQL", "DqliteThreads",
+            "DqliteFiles", "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteSQL",
+            "DqliteThreads",
             "DqliteWire", "CChecksum",
         ],
         "DqliteNode": [
-            "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol", "DqliteRaft",
+            "DqliteFiles", "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol",
+            "DqliteRaft",
             "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOHTTP1", "NIOPosix",
             "ServiceLifecycle", "AsyncHTTPClient", "Crypto", "NIOSSL", "DqliteValues", "DqliteLogging", "CChecksum",
         ],
         "DqliteValues": ["DqliteProtocol", "DqliteWire", "Foundation", "FoundationEssentials", "NIOCore"],
         "DqliteClient": [
-            "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteValues", "DqliteWire",
+            "DqliteFiles", "DqliteFraming", "DqliteMembership", "DqliteProtocol", "DqliteTransport", "DqliteValues",
+            "DqliteWire",
             "Foundation", "FoundationEssentials", "CoreMetrics", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
             "Tracing", "DqliteSQL", "DqliteLogging", "DqliteThreads",
         ],
@@ -45,7 +51,8 @@ import Testing
             "NIOPosix", "ServiceLifecycle",
         ],
         "DqliteCommand": [
-            "ArgumentParser", "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode", "DqliteTransport",
+            "DqliteFiles", "ArgumentParser", "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode",
+            "DqliteTransport",
             "DqliteSQL", "Logging", "NIOCore", "NIOPosix",
             "Foundation", "FoundationEssentials", "QueryGeneration", "ServiceLifecycle", "UnixSignals",
         ],
@@ -69,6 +76,28 @@ import Testing
                     allowed.contains(imported) || Self.platform.contains(imported),
                     "\(file) imports \(imported), but \(module) must not depend on it")
             }
+        }
+    }
+
+    /// A public declaration is a promise. A product exposes the modules that it imports in public.
+    @Test func onlyProductsAndWhatTheyExposeArePublic() throws {
+        func code(of module: String) throws -> [Substring] {
+            try Repository.swiftFiles(under: "Sources/\(module)").flatMap {
+                try Repository.code(of: $0).split(separator: "\n").filter { $0.contains("public") }
+            }
+        }
+        let products = try Repository.text(of: "Package.swift").matches(of: /\.library\(name: "(Dqlite\w*)"/)
+        var exposed = Set(products.map { String($0.1) })
+        var unread = exposed
+        while let module = unread.popFirst() {
+            for match in try code(of: module).compactMap({ $0.firstMatch(of: /public import (Dqlite\w*)/) })
+            where exposed.insert(String(match.1)).inserted { unread.insert(String(match.1)) }
+        }
+        #expect(exposed.contains("DqliteWire") && !exposed.contains("DqliteEngine"))
+        for module in Set(Self.allowed.keys).subtracting(exposed) {
+            // Code that other modules inline needs public imports.
+            let lines = try code(of: module).filter { $0.contains(/^[^"]*\bpublic (?!import)/) }
+            #expect(lines.isEmpty, "\(module) is no product, so make these declarations package")
         }
     }
 

@@ -36,10 +36,10 @@ import Testing
         Ban(
             pattern: #"\bTask\.sleep|\bu?sleep\(\d"#, example: "while !isDone { try await Task.sleep(for: pause) }",
             allowed: [
-                "Backoff.swift", "Watchers.swift", "DqliteDatabase.swift", "DqliteNode.swift",
-                "DqliteNode+BackupSchedule.swift", "Figure.swift", "Member.swift", "Member+Changes.swift",
-                "Member+Copies.swift", "Member+Removal.swift", "Member+Scan.swift", "Member+Versions.swift",
-                "Member+Watch.swift", "NodeSecurity.swift", "Uploads.swift",
+                "Backoff.swift", "Watchers.swift", "DqliteDatabase.swift",
+                "BackupSchedule.swift", "DqliteNode+Figures.swift", "Enrollment.swift", "Enrollment+Removal.swift",
+                "MemberChanges.swift", "MemberChanges+Watch.swift", "VersionRaiser.swift", "CopyWatch.swift",
+                "FileScan.swift", "NodeSecurity.swift", "Uploads.swift",
             ], replacement: "wait(until:atMost:) on the MemberState, or Backoff.retry"),
         Ban(
             pattern: #"\.confirmFreshness\("#, example: "cluster.confirmFreshness(within: .zero) { _ in }",
@@ -49,7 +49,7 @@ import Testing
             ],
             replacement: "Cluster.waitUntilCurrent, except on the path of a request"),
         Ban(
-            pattern: #"writeDqliteRequest|writeEnvelope\(\s*Request\b|\.dialing\b(?!\()"#,
+            pattern: #"writeDqliteRequest|writeEnvelope\(\s*Request\b|\.plainDialing\b"#,
             example: "bytes.writeEnvelope(Request())", allowed: ["PeerClient.swift"], replacement: "PeerClient"),
         Ban(
             pattern:
@@ -59,6 +59,16 @@ import Testing
         Ban(
             pattern: #""/\*"|"\*/"|ascii: "`""#, example: #"sql.hasPrefix("/*")"#,
             folders: ["Sources", "Generator/QueryGeneration"], replacement: "SQLTokens"),
+        Ban(
+            pattern:
+                #"(?<![\w.]|func )(f(data)?sync|p(read|write)v?|flock|(rename|unlink|open)at|rename|unlink|(open|mk|rm)dir"#
+                + #"|mkstemps?|ftruncate|[fl]?stat(vfs)?|realpath|access|f?chmod|fopen)\(|\bO_(RD|WR)|F_FULLFSYNC"#,
+            example: "fsync(descriptor)", folders: ["Sources"],
+            allowed: ["DiskSpace.swift", "Files.swift", "FileStatus.swift", "OpenFile.swift"],
+            replacement: "DqliteFiles"),
+        Ban(
+            pattern: "withUnsafeTransportIfAvailable", example: "pipeline.withUnsafeTransportIfAvailable(of: type)",
+            allowed: ["Channel+Node.swift"], replacement: "Channel.withDescriptor"),
     ]
 
     @Test(arguments: bans) func codeUsesTheReplacement(_ ban: Ban) throws {
@@ -70,8 +80,7 @@ import Testing
         #expect(match(in: ban.example) != nil, "the pattern does not find its example")
         var unused = ban.allowed
         for file in try ban.folders.flatMap({ try Repository.swiftFiles(under: $0) }) {
-            let code = try Repository.text(of: file).split(separator: "\n")
-                .filter { !$0.drop { $0 == " " }.hasPrefix("//") }.joined(separator: "\n")
+            let code = try Repository.code(of: file)
             guard let found = match(in: code), unused.remove(URL(filePath: file).lastPathComponent) == nil else {
                 continue
             }

@@ -17,6 +17,12 @@ enum Repository {
         try String(contentsOfFile: Self.root + "/" + file, encoding: .utf8)
     }
 
+    /// Returns a file without its lines of comments.
+    static func code(of file: String) throws -> String {
+        try Self.text(of: file).split(separator: "\n").filter { !$0.drop { $0 == " " }.hasPrefix("//") }
+            .joined(separator: "\n")
+    }
+
     /// Returns the modules that a file imports.
     static func imports(of file: String) throws -> [String] {
         try Self.text(of: file).split(separator: "\n").compactMap { line in

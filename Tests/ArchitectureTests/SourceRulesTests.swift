@@ -58,8 +58,8 @@ import Testing
             .filter { try Repository.text(of: "Sources/" + $0).contains(systemTime) }
         #expect(
             files.sorted() == [
-                "DqliteCertificates/Authority.swift", "DqliteNode/Backups/DqliteBackupTime.swift",
-                "DqliteNode/Node/Member.swift", "DqliteTransport/TLS/TLSCertificate.swift",
+                "DqliteCertificates/Authority.swift", "DqliteNode/Base/ClusterID+New.swift",
+                "DqliteNode/Duties/Backups/DqliteBackupTime.swift", "DqliteTransport/TLS/TLSCertificate.swift",
             ])
     }
 

@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteRaft
 import LogSimulation
 import Testing

@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteRaft
 import DqliteThreads
 import Foundation

@@ -5,7 +5,7 @@ import DqliteTesting
 import MetricsTestKit
 import Testing
 
-/// More writes than a database can run (rule 68). Each holds the lock for 20 ms, and has a timeout of 2 seconds.
+/// More writes than a database can run. Each holds the lock for 20 ms, and has a timeout of 2 seconds.
 @Suite(.timeLimit(.minutes(3)), .serialized)
 struct OverloadTests {
     private func withCrowd(_ body: (Crowd, DqliteDatabase) async throws -> Void) async throws {

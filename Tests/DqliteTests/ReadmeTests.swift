@@ -16,7 +16,7 @@ struct ReadmeTests {
 
     @Test func readmeShowsUsesOfGeneratedCode() throws {
         let files = [
-            "DqliteNode/Clients/LocalResponse.swift", "DqliteClient/Connection/DqliteConnection+Cluster.swift",
+            "DqliteNode/Serving/Clients/LocalResponse.swift", "DqliteClient/Connection/DqliteConnection+Cluster.swift",
             "CDqliteProtocol/include/dqlite/client.pb-c.h",
         ]
         let rows = try DocumentationPage.table(after: "## One schema for the node and its clients", in: "README.md")

@@ -2,7 +2,7 @@ import DqliteThreads
 import TestSupport
 import Testing
 
-/// Compares a queue with a ``Backlog`` with one in which calls only time out (rule 68).
+/// Compares a queue with a ``Backlog`` with one in which calls only time out.
 struct BacklogTests {
     private struct Call {
         var arrival: Double

@@ -92,10 +92,13 @@ def compile_swift(build):
 
 def compile_c():
     bindings = pathlib.Path("Sources/CDqliteProtocol")
+    # No client needs this file, so only this comparison has C code for it.
+    assert not (bindings / "closed.pb-c.c").exists()
+    run("protoc-c", "-I", "schema/Generated", "--c_out=.", "dqlite/closed.proto")
     types = ",".join(f"&dqlite__{name.lower()}__descriptor" for name in NAMES)
     pathlib.Path("main.c").write_text((HERE / "protobuf-c.txt").read_text().replace("TYPES", types))
-    run("clang", "-Wall", "-Werror", "-I", bindings / "include", "main.c", *bindings.glob("*.c"), "-lprotobuf-c",
-        "-o", "protobuf-c")
+    run("clang", "-Wall", "-Werror", "-I", bindings / "include", "main.c", *bindings.glob("*.c"), "-I", ".",
+        "-include", "dqlite/closed.pb-c.h", "dqlite/closed.pb-c.c", "-lprotobuf-c", "-o", "protobuf-c")
     run("scripts/install-c", "installed")
     run("clang", "-I", "installed/include", ROOT / "Examples/C/visits.c", "-L", "installed/lib", "-ldqlite-client")
 
@@ -121,7 +124,7 @@ def test(build, seed):
     folder = tempfile.mkdtemp(prefix="dqlite-schemas-")
     print(f"Seed {seed}, in {folder}", flush=True)
     os.chdir(folder)
-    sources = ["DqliteWire", "DqliteProtocol", "CDqliteProtocol", "CDqliteClient", "DqliteNode/Node"]
+    sources = ["DqliteWire", "DqliteProtocol", "CDqliteProtocol", "CDqliteClient", "DqliteNode/Base"]
     for path in "schema", "scripts", *(f"Sources/{name}" for name in sources):
         shutil.copytree(ROOT / path, path)
     os.mkdir("docs")

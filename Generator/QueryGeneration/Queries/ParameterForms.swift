@@ -1,6 +1,6 @@
 internal import DqliteSQL
 
-/// Chooses the form in which a function compares each decimal, date, and UUID (rule 60).
+/// Chooses the form in which a function compares each decimal, date, and UUID.
 ///
 /// The bytecode shows with what SQLite compares each place of a parameter. ``AdaptedSQL`` changes only the comparisons
 /// for which the stored form is not enough.

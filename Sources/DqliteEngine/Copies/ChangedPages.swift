@@ -73,20 +73,24 @@ final class ChangeRecords: Sendable {
     /// The number of terms to remember.
     private static let termCount = 1024
 
-    private let databases = Mutex<[DatabaseKey: ChangedPages]>([:])
-    /// The first entry of each term.
-    private let terms = Mutex<[(index: LogIndex, term: Term)]>([])
+    private struct State {
+        var databases: [DatabaseKey: ChangedPages] = [:]
+        /// The first entry of each term.
+        var terms: [(index: LogIndex, term: Term)] = []
+    }
 
-    subscript(key: DatabaseKey) -> ChangedPages? { self.databases.withLock { $0[key] } }
+    private let state = Mutex(State())
+
+    subscript(key: DatabaseKey) -> ChangedPages? { self.state.withLock { $0.databases[key] } }
 
     /// No entry after this index has changed a database that still has a file.
-    var newest: LogIndex { self.databases.withLock { Array($0.values) }.map(\.newest).max() ?? .zero }
+    var newest: LogIndex { self.state.withLock { Array($0.databases.values) }.map(\.newest).max() ?? .zero }
 
     /// Returns the records of a database whose file has all changes up to `index`.
     func open(_ key: DatabaseKey, at index: LogIndex) -> ChangedPages {
-        let pages = self.databases.withLock { databases in
-            let pages = databases[key] ?? ChangedPages()
-            databases[key] = pages
+        let pages = self.state.withLock { state in
+            let pages = state.databases[key] ?? ChangedPages()
+            state.databases[key] = pages
             return pages
         }
         pages.opened(at: index)
@@ -94,15 +98,12 @@ final class ChangeRecords: Sendable {
     }
 
     /// Forgets a database that does not exist. If it is created again, all its pages are changes.
-    func forget(_ key: DatabaseKey) { self.databases.withLock { $0[key] = nil } }
+    func forget(_ key: DatabaseKey) { self.state.withLock { $0.databases[key] = nil } }
 
     func began(_ term: Term, at index: LogIndex) {
-        self.terms.withLock { terms in
-            if terms.count == Self.termCount { terms.removeFirst() }
-            terms.append((index, term))
-        }
+        self.state.withLock { $0.terms = $0.terms.suffix(Self.termCount - 1) + [(index, term)] }
     }
 
     /// Returns the term of an applied entry, or `nil` if the engine has not seen the beginning of that term.
-    func term(of index: LogIndex) -> Term? { self.terms.withLock { $0.last { $0.index <= index }?.term } }
+    func term(of index: LogIndex) -> Term? { self.state.withLock { $0.terms.last { $0.index <= index }?.term } }
 }

@@ -55,7 +55,7 @@ package enum SQLValueKind {
     case unknown
 }
 
-/// SQL in which decimals, dates, and UUIDs compare as they do in Swift (rule 60).
+/// SQL in which decimals, dates, and UUIDs compare as they do in Swift.
 ///
 /// The result does not depend on their values, so the generator of queries can compute it at the build.
 package struct AdaptedSQL {

@@ -1,3 +1,4 @@
+import DqliteFiles
 import Foundation
 import Testing
 
@@ -6,7 +7,7 @@ import Testing
 @Suite struct BackupFolderTests {
     @discardableResult
     private func add(_ number: Int, time: Int = 0, to folder: BackupFolder) throws -> String {
-        if let lock = try folder.lock() { folder.unlock(lock) }
+        try folder.lock()?.unlock()
         try folder.begin()
         try Data("rows".utf8).write(to: URL(filePath: folder.incomplete + "/shop.db"))
         let name = BackupName(number: number, time: time)
@@ -81,7 +82,7 @@ import Testing
         try withTemporaryDirectory { path in
             let folder = BackupFolder(directory: path + "/new", cluster: "a", node: 1)
             let lock = try #require(try folder.lock())
-            defer { folder.unlock(lock) }
+            defer { lock.unlock() }
             #expect(try BackupFolder(directory: path + "/new", cluster: "a", node: 2).lock() == nil)
         }
     }

@@ -90,7 +90,7 @@ struct BackupScheduleTests {
             for hours in [25, 25, 3] {
                 try await Self.withScheduledNode(in: path) { node, log in
                     try await Self.wait(for: "Saved a backup", in: log)
-                    #expect(try #require(node.node.lastBackupAge) < .seconds(3600))
+                    #expect(try #require(node.node.schedule.lastAge) < .seconds(3600))
                 }
                 try Self.age(in: folder, hours: hours)
             }
@@ -99,8 +99,8 @@ struct BackupScheduleTests {
             try await Self.withScheduledNode(in: path) { first, _ in
                 try await Self.withScheduledNode(in: path, "second", joining: first.address) { second, _ in
                     for node in [first.node, second.node] {
-                        try await RecordedCluster.wait { node.lastBackupAge != nil }
-                        #expect(try Int(#require(node.lastBackupAge) / .seconds(3600)) == 3)
+                        try await RecordedCluster.wait { node.schedule.lastAge != nil }
+                        #expect(try Int(#require(node.schedule.lastAge) / .seconds(3600)) == 3)
                     }
                 }
             }
@@ -111,7 +111,7 @@ struct BackupScheduleTests {
     @Test func runningNodeRepeatsTheBackup() async throws {
         try await withTemporaryDirectoryAsync { path in
             try await Self.withScheduledNode(in: path, interval: .seconds(1)) { node, log in
-                #expect(node.node.lastBackupAge == nil)
+                #expect(node.node.schedule.lastAge == nil)
                 _ = try await node.opened { try await $0.exec("CREATE TABLE t (a)") }
                 try await RecordedCluster.wait {
                     log.events.withLock { $0.count { $0.message == "Saved a backup" } } > 1
@@ -135,7 +135,7 @@ struct BackupScheduleTests {
             try await Self.withScheduledNode(in: path) { node, log in
                 let error = try await Self.wait(for: "Cannot save a backup; retrying later", in: log, key: "error")
                 #expect(error.hasPrefix("cannot save 1 of 2 databases, such as \"bad\"") && error.contains("REINDEX"))
-                #expect(try #require(node.node.lastBackupAge) >= .seconds(24 * 3600))
+                #expect(try #require(node.node.schedule.lastAge) >= .seconds(24 * 3600))
             }
             #expect(try Self.backups(in: folder).map { try RecordedCluster.files(in: folder + "/" + $0) } == before)
             #expect(try PlainSQLite.rows(in: folder + "/incomplete-1/good.db", "SELECT a FROM t") == ["Ada"])

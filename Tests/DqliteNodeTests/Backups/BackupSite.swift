@@ -187,7 +187,8 @@ extension DqliteTestCluster {
     func backup() async throws -> ContinuousBackupReport {
         while true {
             let node = self.node(try await self.leader())
-            if node?.member.withLock({ $0 })?.backup.current.isLeading == true, let report = await node?.report() {
+            if node?.member.withLock({ $0 })?.backup.status.current.isLeading == true, let report = await node?.report()
+            {
                 return try #require(report.continuousBackup)
             }
             try await Task.sleep(for: .milliseconds(20))

@@ -54,7 +54,7 @@ import Testing
         var timer = BackupTimer(interval: .seconds(Self.day))
         #expect(timer.remaining(now: self.start) == .zero)
         for minutes in [1, 2, 4, 8, 16, 32, 60, 60] {
-            timer.failed(now: self.start)
+            timer.failed("full", now: self.start)
             #expect(timer.remaining(now: self.start) == .seconds(60 * minutes) && timer.age(now: self.start) == nil)
         }
     }

@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteProtocol
 import DqliteWire
 import Foundation
@@ -92,10 +93,11 @@ struct DataDirectoryTests {
     @Test func copyOfDescriptorDoesNotKeepLock() throws {
         try withTemporaryDirectory { path in
             var directory: DataDirectory? = try DataDirectory(path: path)
-            var (file, other) = (stat(), stat())
-            try #require(stat(path + "/lock", &file) == 0)
-            let descriptor = (CInt(0)..<65536).first {
-                fstat($0, &other) == 0 && other.st_ino == file.st_ino && other.st_dev == file.st_dev
+            let lock = try FileStatus(of: path + "/lock")
+            let descriptor = (CInt(0)..<65536).first { number in
+                let copy = fcntl(number, F_DUPFD_CLOEXEC, 0)
+                return copy >= 0
+                    && (try? FileStatus(of: OpenFile(descriptor: copy, path: "")))?.isSameFile(as: lock) == true
             }
             let copy = fcntl(try #require(descriptor), F_DUPFD_CLOEXEC, 0)
             defer { close(copy) }

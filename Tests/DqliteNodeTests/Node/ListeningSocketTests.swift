@@ -35,11 +35,13 @@ import Testing
             let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
             for descriptor in names.compactMap({ CInt($0) }) {
                 var (listens, flagSize) = (CInt(0), socklen_t(MemoryLayout<CInt>.size))
-                var (address, size) = (sockaddr_in(), socklen_t(MemoryLayout<sockaddr_in>.size))
-                let hasName = withUnsafeMutableBytes(of: &address) {
+                // The compiler can attribute the initializer of this C type to a module that is not imported.
+                var size = socklen_t(MemoryLayout<sockaddr_in>.size)
+                var address = [UInt8](repeating: 0, count: Int(size))
+                let hasName = address.withUnsafeMutableBytes {
                     getsockname(descriptor, $0.assumingMemoryBound(to: sockaddr.self).baseAddress, &size) == 0
                 }
-                let name = SocketAddress(address)
+                let name = SocketAddress(address.withUnsafeBytes { $0.loadUnaligned(as: sockaddr_in.self) })
                 guard hasName, name.ipAddress == host, let port = name.port,
                     getsockopt(descriptor, SOL_SOCKET, SO_ACCEPTCONN, &listens, &flagSize) == 0, listens != 0
                 else { continue }

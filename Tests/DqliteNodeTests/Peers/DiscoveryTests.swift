@@ -17,7 +17,7 @@ import Testing
     private func founders(_ hosts: [String], own: String = "10.0.0.1", after duration: Duration = .seconds(5))
         -> Founders
     {
-        let settings = Discovery.Settings(resolve: { $0 == "db" ? hosts : [] })
+        let settings = DiscoverySettings(resolve: { $0 == "db" ? hosts : [] })
         let discovery = Discovery(
             names: Self.names, count: 3, own: .hostname(own, port: 9000), settings: settings)
         let start = ContinuousClock.now
@@ -119,7 +119,7 @@ import Testing
                         // All of these nodes run on the same machine.
                         configuration.id = UInt64(index + 1)
                         configuration.start = .membersNamed([.hostname("db", port: port)], count: 3)
-                        configuration.discovery = Discovery.Settings(
+                        configuration.discovery = DiscoverySettings(
                             resolve: { _ in hosts.withLock { $0 } }, settlingTime: .seconds(1))
                         return DqliteNode(
                             configuration: configuration,
@@ -217,7 +217,7 @@ private struct FormingRun {
         let view = View()
         let discovery = Discovery(
             names: [.hostname("db", port: 9000)], count: 3, own: .hostname(host, port: 9000),
-            settings: Discovery.Settings(resolve: { _ in view.hosts.withLock { $0 } }, settlingTime: self.settlingTime))
+            settings: DiscoverySettings(resolve: { _ in view.hosts.withLock { $0 } }, settlingTime: self.settlingTime))
         var node = Node(view: view, founders: Founders([], discovery: discovery, obstacle: "new"), next: now)
         node.hello.address = "\(host):9000"
         node.hello.serverID = UInt64(number)

@@ -42,7 +42,7 @@ import Testing
     @Test func smallDatabaseDoesNotWaitForLargeOnes() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.waitForFiles()
-            let repairs = try #require(cluster.nodes.node(2)?.member.withLock { $0 }).repairs
+            let repairs = try #require(cluster.nodes.node(2)?.member.withLock { $0 }).transfers.repairs
             let running = Watchers(0)
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for _ in 0..<20 {
@@ -421,7 +421,7 @@ import Testing
             let (key, space) = (DatabaseKey("test"), try #require(member.engines.engine).space)
             func fetchedSize() async throws -> Int {
                 let file = try FetchedFile(of: key, in: member.directory)
-                _ = try await member.fetchDatabase(
+                _ = try await member.transfers.fetchDatabase(
                     key, from: NodeID(1), into: file.folder, startingAtOrAfter: .zero, space: space)
                 return try Data(contentsOf: URL(filePath: file.path)).count
             }
@@ -503,7 +503,7 @@ import Testing
     ) async throws {
         let held = Watchers(0)
         for id in ids {
-            let repairs = try #require(cluster.nodes.node(id)?.member.withLock { $0 }).repairs
+            let repairs = try #require(cluster.nodes.node(id)?.member.withLock { $0 }).transfers.repairs
             for _ in 0..<DatabaseRepairs.maximumTransfers {
                 group.addTask {
                     try await repairs.withPermit(size: 0) {

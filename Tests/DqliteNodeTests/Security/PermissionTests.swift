@@ -209,7 +209,7 @@
 
                 // This warning quotes the line, as the reasons for failed backups and for damage name their databases.
                 try "writer wirte other".write(toFile: node.folder + "/permissions", atomically: true, encoding: .utf8)
-                node.running.node.backupFailure.withLock { $0 = ("cannot save other", .now) }
+                node.running.node.schedule.failed(because: "cannot save other")
                 try await node.log.wait(for: "permissions:1: expected CLIENT")
                 let status = "\(try await cluster.status())"
                 #expect(!status.contains(" other") && status.contains("only an administrator"), "\(status)")

@@ -114,7 +114,9 @@
                 return false
             }
             while channel.isActive {
-                if node.running.node.member.withLock({ $0 })?.transport.address(of: NodeID(7)) != nil { return true }
+                if node.running.node.member.withLock({ $0 })?.membership.transport.address(of: NodeID(7)) != nil {
+                    return true
+                }
                 try await Task.sleep(for: .milliseconds(2))
             }
             return false

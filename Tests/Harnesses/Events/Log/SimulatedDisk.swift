@@ -1,4 +1,4 @@
-import DqliteFiles
+package import DqliteFiles
 package import DqliteLog
 internal import Synchronization
 internal import TestSupport

@@ -1,0 +1,104 @@
+import DqliteEngine
+import DqliteProtocol
+import DqliteRaft
+import Logging
+
+/// Runs a ``BackupWriter`` for each term in which this member leads, and knows how current the backup is.
+struct BackupKeeper: Sendable {
+    let member: Membership
+    let data: LocalData
+    let settings: DqliteNodeConfiguration.ContinuousBackup
+    let status = Watchers(BackupStatus())
+
+    /// Returns the state of the continuous backup, or `nil` if there is none.
+    func report() -> ContinuousBackupReport? {
+        let (settings, status) = (self.settings, self.status.current)
+        guard settings.isEnabled else { return nil }
+        var report = ContinuousBackupReport(location: settings.place)
+        guard status.isLeading, let engine = self.data.engines.engine else { return report }
+        if status.mayLackChanges(of: engine) {
+            let lag = ContinuousClock.now - status.completeAt
+            report.lagMilliseconds = max(1, lag.wholeMilliseconds)
+            // A leader that cannot read the storage does not know what its predecessors have left out.
+            report.behind = lag > settings.tolerableLag || status.storedTime == nil && status.errors[.rounds] != nil
+        }
+        report.storedMilliseconds = UInt64(max(0, status.storedTime?.milliseconds ?? 0))
+        report.error = status.conflict ?? status.errors.min { $0.key < $1.key }?.value ?? ""
+        return report
+    }
+
+    /// Records whether an activity of the backup works, and logs when that changes.
+    func note(_ problem: String?, in activity: BackupStatus.Activity) {
+        var former: String?
+        self.status.change { former = exchange(&$0.errors[activity], with: problem?.printable) }
+        guard (former == nil) != (problem == nil) else { return }
+        var metadata: Logger.Metadata = ["dqlite.backup": "\(self.settings.place)"]
+        metadata["error"] = problem.map { "\($0.printable)" }
+        switch (activity, problem) {
+        case (.clock, nil): break
+        case (.clock, _): self.member.logger.warning("The clock is behind the continuous backup", metadata: metadata)
+        case (.deletion, nil):
+            self.member.logger.notice("The continuous backup deletes old objects again", metadata: metadata)
+        case (.deletion, _):
+            self.member.logger.warning("Cannot delete old objects of the continuous backup", metadata: metadata)
+        case (_, nil): self.member.logger.notice("The continuous backup works again", metadata: metadata)
+        case (_, _):
+            self.member.logger.warning("Cannot store changes in the continuous backup; retrying", metadata: metadata)
+        }
+    }
+
+    /// Stores the newest changes now, if this member is responsible for them and its storage works.
+    ///
+    /// A member that has just restarted knows only the pages that have changed since. If the storage lacked earlier
+    /// changes, it would have to store whole databases as the next leader.
+    func storeChanges(within limit: Duration) async {
+        var request = 0
+        self.status.change { status in
+            status.requested += 1
+            request = status.requested
+        }
+        _ = try? await self.status.wait(
+            until: { [request] in
+                $0.served >= request || !$0.isLeading || $0.errors[.rounds] != nil || $0.conflict != nil
+            },
+            atMost: limit)
+    }
+
+    /// Stores the changes of each term in which this member is the leader. Runs until the task is canceled.
+    func run(with storage: any DqliteBackupStorage) async throws {
+        self.logSettings()
+        while try await self.member.state.wait(until: { $0.isServing && $0.view.configuration.cluster != nil }) {
+            let state = self.member.state.current
+            guard state.isServing, let cluster = state.view.configuration.cluster else { continue }
+            self.status.change { $0 = BackupStatus(isLeading: true, conflict: $0.conflict, requested: $0.requested) }
+            defer { self.endBackup(hasSuccessor: self.member.state.current.view.term != state.view.term) }
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                if let engine = self.data.engines.engine, self.status.current.conflict == nil {
+                    let writer = BackupWriter(self, engine, storage, cluster: cluster, term: state.view.term)
+                    group.addTask { await writer.run() }
+                }
+                defer { group.cancelAll() }
+                #if PlantedDefects
+                    if PlantedDefect.current == .storesOnlyAsLeader {
+                        try await self.member.state.wait(until: { !$0.isServing })
+                        return
+                    }
+                #endif
+                try await self.member.state.wait(until: { $0.view.term != state.view.term })
+            }
+        }
+    }
+
+    private func logSettings() {
+        let settings = self.settings
+        let metadata: Logger.Metadata = [
+            "dqlite.backup": "\(settings.place)", "retention": "\(Quantity.description(settings.retention))",
+        ]
+        self.member.logger.info("The leader stores a continuous backup", metadata: metadata)
+        guard settings.storage == nil, case .directory(let path)? = settings.location.flatMap(BackupLocation.init),
+            DataDirectory.enclosing(path + "/") != nil
+        else { return }
+        self.member.logger.warning(
+            "The continuous backup is inside a data directory, and would be lost with it", metadata: metadata)
+    }
+}

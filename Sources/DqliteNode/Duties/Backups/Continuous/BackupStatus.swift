@@ -1,0 +1,29 @@
+import DqliteEngine
+import DqliteRaft
+
+/// The state of a member's continuous backup.
+struct BackupStatus: Equatable, Sendable {
+    /// The activities that can fail independently, the most important one first.
+    enum Activity: Comparable { case rounds, databases, bases, deletion, clock }
+
+    /// Whether this member stores the changes, because it has been the leader in the current term.
+    var isLeading = false
+    /// The last time at which the storage is known to have had all changes, or the beginning of the leadership.
+    var completeAt = ContinuousClock.now
+    /// The storage has all changes up to this index. `nil` if that is not known, or if a database lacks its base.
+    var storedIndex: LogIndex?
+    var storedTime: DqliteBackupTime?
+    var errors: [Activity: String] = [:]
+    /// Why this member must never write to the storage again.
+    var conflict: String?
+    /// Counts the requests for an early round, and those that are done.
+    var requested = 0
+    var served = 0
+
+    func mayLackChanges(of engine: Engine) -> Bool { self.storedIndex.map { $0 < engine.newestChange } ?? true }
+}
+
+extension DqliteNodeConfiguration.ContinuousBackup {
+    /// The age of a missing change above which the backup is behind.
+    var tolerableLag: Duration { self.interval * 5 + .seconds(10) }
+}

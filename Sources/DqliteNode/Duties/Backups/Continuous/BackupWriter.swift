@@ -1,0 +1,317 @@
+import DqliteEngine
+import DqliteFiles
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+import Logging
+import Synchronization
+
+/// Stores the rounds of one leader in one term (rule 66). Other files have its slower work.
+///
+/// It outlives the leadership until the term ends, because no other node may be left to store the last changes.
+final class BackupWriter: Sendable {
+    /// The newest round in the storage.
+    struct Newest: Equatable, Sendable {
+        var round: History.Round
+        var databases: [BackupEntry]
+    }
+
+    /// The state that the rounds share with the slower work.
+    struct Shared {
+        /// The bases that no stored round names yet.
+        var bases: [DatabaseKey: StoredBase] = [:]
+        /// The number of the base that is being stored, or of the next one.
+        var nextBase: UInt64 = 1
+        /// See ``RoundBuilder/lost``.
+        var lost: [DatabaseKey: UInt64] = [:]
+        /// Whether the work on a round has failed since the last round was built.
+        var hasFailed = false
+    }
+
+    /// The storage has objects that do not belong to this cluster's past.
+    struct Conflict: Error { var evidence: String }
+
+    let keeper: BackupKeeper
+    let engine: Engine
+    let storage: any DqliteBackupStorage
+    let cluster: ClusterID
+    let term: Term
+    /// Knows only how to name objects.
+    let names: History
+    let newest = Watchers<Newest?>(nil)
+    let shared = Mutex(Shared())
+    /// When the leadership has begun, and the digests of the databases then.
+    private let beginning: (time: ContinuousClock.Instant, digests: [DatabaseKey: UInt64]?)
+
+    init(_ keeper: BackupKeeper, _ engine: Engine, _ storage: any DqliteBackupStorage, cluster: ClusterID, term: Term) {
+        (self.keeper, self.engine, self.storage, self.cluster, self.term) = (keeper, engine, storage, cluster, term)
+        self.names = History(cluster: cluster.description)
+        self.beginning = (.now, engine.digests(at: engine.currentIndex))
+    }
+
+    var settings: DqliteNodeConfiguration.ContinuousBackup { self.keeper.settings }
+    var member: Membership { self.keeper.member }
+
+    var isLeader: Bool {
+        let state = self.member.state.current
+        return state.view.term == self.term && state.isLeading
+    }
+
+    /// Runs until the task is canceled, or until it finds that it must not write to the storage.
+    func run() async {
+        do {
+            try await self.persist(.rounds) { try await self.takeOver() }
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { try await self.storeRounds() }
+                group.addTask { try await self.storeBasesWhenDue() }
+                group.addTask { try await self.deleteWhenDue() }
+                defer { group.cancelAll() }
+                try await group.next()
+            }
+        } catch {
+            guard let evidence = (error as? Conflict)?.evidence else { return }
+            let problem =
+                "\(self.names.folder) \(evidence), so the data directories were copied or put back; give this cluster "
+                + "another location, or a new ID with \"dqlite recover\""
+            self.keeper.status.change { ($0.conflict, $0.storedIndex) = (problem, nil) }
+            self.member.logger.error(
+                "Stopped the continuous backup, because the storage has another history",
+                metadata: ["dqlite.backup": "\(self.settings.place)", "error": "\(problem)"])
+        }
+    }
+
+    /// Repeats work until it succeeds. Throws only a ``Conflict``, or if the task is canceled.
+    func persist(_ activity: BackupStatus.Activity, _ work: () async throws -> Void) async throws {
+        let interval = self.settings.interval
+        try await Backoff(first: min(interval, .seconds(1)), longest: min(interval * 3, .seconds(60))).retry {
+            do {
+                try await work()
+                return true
+            } catch {
+                try self.note(error, in: activity)
+                return false
+            }
+        }
+        self.keeper.note(nil, in: activity)
+    }
+
+    /// Reports an error, or throws it if it ends the writer.
+    func note(_ error: any Error, in activity: BackupStatus.Activity) throws {
+        try Task.checkCancellation()
+        if error is Conflict { throw error }
+        // The task is about to be canceled.
+        guard self.isInOwnTerm else { return }
+        if activity == .rounds { self.shared.withLock { $0.hasFailed = true } }
+        self.keeper.note(error.printableMessage, in: activity)
+    }
+
+    /// Whether the databases have no change of a later leader. With one, a round would look like another past.
+    private var isInOwnTerm: Bool {
+        self.member.state.current.view.term == self.term
+            && self.engine.term(of: self.engine.currentIndex) ?? self.term <= self.term
+    }
+
+    /// Throws an error unless this member's copy may be trusted, and belongs to this term.
+    func checkCopy() throws {
+        let state = self.member.state.current
+        guard self.isInOwnTerm else { throw CancellationError() }
+        guard !state.isDisputed, state.damage == nil else {
+            throw DqliteNodeError(.backup, "the leader's databases may differ from the other copies")
+        }
+    }
+
+    // MARK: The storage
+
+    /// Lists the objects. No later leader has begun before the list was complete.
+    func history() async throws -> History {
+        let history = try await self.storage.history(of: self.names.cluster)
+        try await self.member.driver.catchUp()
+        // A follower can be current too, but it has learned the new term by then.
+        guard self.member.driver.view.term == self.term else { throw CancellationError() }
+        return history
+    }
+
+    /// Continues from the newest round, if it belongs to the past of this cluster.
+    private func takeOver() async throws {
+        let history = try await self.history()
+        guard let round = history.rounds.last else { return }
+        var newest = Newest(round: round, databases: [])
+        var content: BackupObject?
+        do {
+            content = try await self.storage.object(history.name(of: round), id: round.id).content
+        } catch let error as UnusableObject {
+            self.member.logger.warning(
+                "Cannot read the newest round of the continuous backup; storing all databases again",
+                metadata: ["error": "\(error)"])
+        }
+        try await blocking { [content] in try self.checkIsPast(round, content, in: history) }
+        newest.databases = content?.databases ?? []
+        self.findLosses(of: newest, in: history)
+        self.newest.change { $0 = newest }
+        self.keeper.status.change { $0.storedTime = round.time }
+    }
+
+    /// Throws a ``Conflict`` unless a round can be from the past of this cluster. Blocks on disk I/O.
+    ///
+    /// The evidence fades as the cluster goes on, so the data directory keeps the name of a foreign round.
+    private func checkIsPast(_ round: History.Round, _ content: BackupObject?, in history: History) throws {
+        let file = self.keeper.data.directory.path + "/foreign-round"
+        let known = try Files.read(file, maximumSize: 4096).map { String(decoding: $0, as: UTF8.self) }
+        if history.objects.rounds.contains(where: { $0.0 == known }) {
+            throw Conflict(evidence: "has a round that is not from this cluster's past")
+        }
+        guard let evidence = self.evidence(against: round, content) else { return }
+        // If the disk is full, the conflict still lasts while the node runs.
+        try? self.keeper.data.directory.replace(file, with: Array(history.name(of: round).utf8))
+        throw Conflict(evidence: evidence)
+    }
+
+    private func evidence(against round: History.Round, _ content: BackupObject?) -> String? {
+        guard round.term < self.term.rawValue else { return "has term \(round.term), which this cluster has not left" }
+        guard let content else { return nil }
+        let (index, current) = (LogIndex(content.link.index), self.engine.currentIndex)
+        guard content.databases.allSatisfy({ $0.index <= current.rawValue }), index <= current else {
+            return "has changes after entry \(current), which is the last one of this cluster"
+        }
+        // Two copies of a directory begin the same term, so equal terms prove nothing.
+        let (term, checksum) = (
+            self.keeper.data.log.term(of: index) ?? self.engine.term(of: index), self.checksum(at: index)
+        )
+        if term.map({ $0.rawValue != round.term }) ?? false
+            || checksum != 0 && content.entryChecksum != 0 && checksum != content.entryChecksum
+        {
+            return "has another entry \(index) than this cluster"
+        }
+        let other = content.databases.first { entry in
+            let digest = self.engine.digest(of: DatabaseKey(entry.name), at: LogIndex(entry.index))
+            return entry.digest != 0 && digest != nil && digest != entry.digest
+        }
+        return other.map { "has other content in the database \($0.name.debugDescription)" }
+    }
+
+    /// Returns the checksum of an entry, or zero if the log no longer has it. Blocks on disk I/O.
+    private func checksum(at index: LogIndex) -> UInt32 {
+        (try? self.keeper.data.log.entries(in: index...index).first).map { StoredObject.checksum(of: $0.data) } ?? 0
+    }
+
+    /// Lets the databases begin again whose objects something else has deleted.
+    func findLosses(of newest: Newest, in history: History) {
+        let lost = newest.databases.filter { !history.hasObjects(of: $0) }
+        self.shared.withLock { shared in
+            shared.lost = Dictionary(lost.map { (DatabaseKey($0.name), $0.fullCopySince) }) { first, _ in first }
+        }
+        guard let first = lost.first else { return }
+        self.member.logger.warning(
+            "Objects of the continuous backup are missing; storing their databases again",
+            metadata: ["dqlite.database": "\(first.name)", "databases": "\(lost.count)"])
+    }
+
+    // MARK: Rounds
+
+    /// The result of looking for changes.
+    private struct Look {
+        /// The databases of the newest round. Their indexes may be higher than the stored ones.
+        var databases: [BackupEntry]
+        /// The beginning of the look, or `nil` if it was that of another leader.
+        var start: ContinuousClock.Instant?
+        var lackedDisk = false
+    }
+
+    private func storeRounds() async throws {
+        var look = Look(databases: self.newest.current?.databases ?? [])
+        // If the last leader has stored everything, the time since its last round was quiet, and is no hole.
+        if look.databases.digests == self.beginning.digests { look.start = self.beginning.time }
+        while true {
+            let (start, request) = (ContinuousClock.now, self.keeper.status.current.requested)
+            try await self.persist(.rounds) { look = try await self.storeRound(after: look) }
+            self.keeper.status.change { $0.served = request }
+            // Frequent rounds are small enough for the memory.
+            let rest = max(.zero, start + self.settings.interval / (look.lackedDisk ? 10 : 1) - .now)
+            try await self.keeper.status.wait(until: { $0.requested > request }, atMost: rest)
+        }
+    }
+
+    /// Stores a round if anything has changed.
+    private func storeRound(after look: Look) async throws -> Look {
+        let (start, last, previous) = (ContinuousClock.now, self.newest.current?.round, look.databases)
+        let shared = self.shared.withLock { $0 }
+        let builder = RoundBuilder(
+            engine: self.engine, sizes: self.settings.sizes,
+            id: History.ID(term: self.term.rawValue, number: (last?.number ?? 0) + 1), previous: previous,
+            bases: shared.bases, lost: shared.lost,
+            pages: StagedPages(
+                pagesPerPart: self.settings.sizes.part, path: self.keeper.data.directory.path + "/round.partial"))
+        try self.checkCopy()
+        let outcome = try await interruptible { try builder.build($0) }
+        try self.checkCopy()
+        self.keeper.note(outcome.problem ?? self.lastingLack(in: outcome.databases), in: .databases)
+        self.keeper.note(last.flatMap(Self.disorder), in: .clock)
+        if outcome.databases.count != previous.count
+            || zip(previous, outcome.databases).contains(where: { $0.isOutdated(by: $1) })
+        {
+            // The time follows all snapshots, so a moment has no later change.
+            let round = History.Round(
+                term: builder.id.term, number: builder.id.number, previousTerm: last?.term ?? 0, time: .now,
+                parts: builder.pages.checksums.count)
+            let content = BackupObject(
+                clusterNumber: self.cluster.number, link: BackupLink(round.id, index: outcome.index.rawValue),
+                pagesPerPart: UInt32(builder.sizes.part), partChecksums: builder.pages.checksums,
+                databases: outcome.databases, nextBase: BackupLink(term: round.term, number: shared.nextBase),
+                entryChecksum: try await blocking { self.checksum(at: outcome.index) })
+            if let last, outcome.databases.map(\.digest) != previous.map(\.digest) {
+                let earlier = look.start.map { round.time.milliseconds - Int64((.now - $0).wholeMilliseconds) }
+                try await self.markHole(
+                    before: round, since: earlier.map(DqliteBackupTime.init(milliseconds:)) ?? last.time)
+            }
+            try await self.upload(content, builder.pages, as: self.names.name(of: round))
+            self.newest.change { $0 = Newest(round: round, databases: outcome.databases) }
+        }
+        self.shared.withLock { $0.bases = $0.bases.filter { $0.value.link.number >= shared.nextBase } }
+        let isComplete = outcome.problem == nil && outcome.databases.allSatisfy { $0.incompleteSince == 0 }
+        self.keeper.status.change { [time = self.newest.current?.round.time] status in
+            (status.storedIndex, status.storedTime) = (isComplete ? outcome.index : nil, time)
+            if isComplete { status.completeAt = start }
+        }
+        return Look(databases: outcome.databases, start: start, lackedDisk: builder.pages.lacksDisk)
+    }
+
+    /// Names a database that cannot be restored, if the backup is behind.
+    private func lastingLack(in databases: [BackupEntry]) -> String? {
+        guard .now - self.keeper.status.current.completeAt > self.settings.tolerableLag,
+            let entry = databases.first(where: { $0.incompleteSince != 0 })
+        else { return nil }
+        return
+            "the database \(entry.name.debugDescription) cannot be restored from moment \(entry.incompleteSince) on, "
+            + "because no whole copy of it is stored yet"
+    }
+
+    /// Describes a clock that is more than a second behind a stored round.
+    private static func disorder(after round: History.Round) -> String? {
+        guard DqliteBackupTime.now.milliseconds < round.time.milliseconds - 1000 else { return nil }
+        return "the leader's clock is before \(round.time), the time of moment \(round.number); one of the clocks is "
+            + "or was wrong, so some moments can be restored only by their numbers"
+    }
+
+    /// Records that a round may have much older changes. Otherwise, that time would look like one without any.
+    private func markHole(before round: History.Round, since: DqliteBackupTime) async throws {
+        // A round that is a little late is no hole, unless the storage has failed.
+        let hasFailed = self.shared.withLock { exchange(&$0.hasFailed, with: false) }
+        let limit = self.settings.interval + .seconds(hasFailed ? 1 : 10)
+        guard .milliseconds(round.time.milliseconds - since.milliseconds) > limit else { return }
+        let name = self.names.name(ofHoleBefore: round.id, since: since)
+        try await self.persist(.rounds) { try await self.storage.put(name, bytes: []) }
+    }
+
+    /// Stores the same bytes until it succeeds. A request that has failed can still take effect, so the number of the
+    /// round must never stand for other content.
+    private func upload(_ content: BackupObject, _ pages: StagedPages, as name: String) async throws {
+        for part in content.partChecksums.indices {
+            let bytes = try await blocking { try pages.read(part) }
+            try await self.persist(.rounds) {
+                try await self.storage.put(History.name(ofPart: part, of: name), bytes: bytes)
+            }
+        }
+        let bytes = try await blocking { StoredObject.bytes(of: content, rest: pages.rest) }
+        try await self.persist(.rounds) { try await self.storage.put(name, bytes: bytes) }
+    }
+}

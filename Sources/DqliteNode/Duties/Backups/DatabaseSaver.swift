@@ -1,0 +1,54 @@
+import DqliteEngine
+
+/// Saves a copy of a database in a file, while clients use the database.
+struct DatabaseSaver: Sendable {
+    let node: NodeState
+    let engines: EngineSlot
+
+    /// Saves all changes that were committed before the call. The file appears only when it is complete.
+    func save(database: String, to path: String) async throws {
+        let file = try PartialFile(path)
+        defer { file.discard() }
+        do {
+            try await self.node.cluster.catchUp()
+            let (copy, permit) = try await withCheckedThrowingContinuation { continuation in
+                self.node.dump(database: database, for: nil) { copy, permit in
+                    continuation.resume(with: copy.map { ($0, permit) })
+                }
+            }
+            let ledger = self.engines.space
+            let space = try await blocking { try file.reserve(copy.size, in: ledger) }
+            var offset = 0
+            repeat {
+                try Task.checkCancellation()
+                offset += try await copy.write(to: file, at: offset, using: space)
+            } while offset < copy.size
+            withExtendedLifetime(permit) {}
+        } catch let error as EngineError {
+            throw DqliteNodeError(.engine, error.message)
+        }
+        let engine = self.engines.engine
+        let definitions = try await blocking { engine?.definitions(matching: database) ?? Definitions.none }
+        try await file.finish(checkingWith: definitions)
+    }
+}
+
+extension DumpSource {
+    /// Copies the bytes from `offset` on to a file. Returns the number of bytes.
+    fileprivate func write(to file: PartialFile, at offset: Int, using space: SpaceLedger.Reservation?) async throws
+        -> Int
+    {
+        try await withCheckedThrowingContinuation { continuation in
+            // The closure runs on a thread of the engine, which may wait for the disk.
+            self.read(at: offset, count: 1 << 20) { part in
+                continuation.resume(
+                    with: Result {
+                        let part = try part.get()
+                        try part.withUnsafeBytes { try file.write($0, at: offset) }
+                        space?.use(part.count)
+                        return part.count
+                    })
+            }
+        }
+    }
+}

@@ -1,0 +1,253 @@
+import DqliteEngine
+import DqliteProtocol
+import DqliteRaft
+
+/// Puts databases together from the objects of one moment. It goes from the newest round to the bases, so it writes
+/// each page once.
+struct Assembly {
+    /// The reason why a database cannot be restored.
+    struct Failure: Error {
+        var reason: String
+        /// The number of the first round for which the reason holds.
+        var since: UInt64
+    }
+
+    /// A database that is being put together.
+    ///
+    /// @unchecked: one task uses it, which waits for the thread that adds pages.
+    final class Target: @unchecked Sendable {
+        let entry: BackupEntry
+        /// The file, or `nil` if the pages are only verified.
+        let file: PartialFile?
+        fileprivate(set) var failure: Failure?
+        private var checksums: [UInt32]
+        private var isWritten: [Bool]
+
+        init(_ entry: BackupEntry, file: PartialFile?) {
+            (self.entry, self.file) = (entry, file)
+            self.checksums = Array(repeating: 0, count: Int(entry.pageCount))
+            self.isWritten = Array(repeating: false, count: Int(entry.pageCount))
+        }
+
+        fileprivate var isIntact: Bool { PageChecksums(values: self.checksums).digest == self.entry.digest }
+
+        fileprivate func fail(_ reason: String, since: UInt64) {
+            self.failure = self.failure ?? Failure(reason: reason, since: since)
+        }
+
+        fileprivate func reset() {
+            self.failure = nil
+            self.checksums = Array(repeating: 0, count: self.checksums.count)
+            self.isWritten = Array(repeating: false, count: self.isWritten.count)
+        }
+
+        /// Writes the pages of which no newer version was added. Blocks on disk I/O.
+        fileprivate func add(_ positions: Range<Int>, of records: [UInt8]) throws {
+            for position in positions {
+                let number: UInt32 = records.integer(at: position * StoredObject.recordSize)
+                let slot = Int(number) - 1
+                guard self.isWritten.indices.contains(slot), !self.isWritten[slot] else { continue }
+                let end = (position + 1) * StoredObject.recordSize
+                try records[(end - StoredObject.pageSize)..<end].withUnsafeBytes { page in
+                    try self.file?.write(page, at: slot * StoredObject.pageSize)
+                    self.checksums[slot] = PageChecksums.checksum(of: page, number: number)
+                }
+                self.isWritten[slot] = true
+            }
+        }
+    }
+
+    /// The wanted pages in a part of an object, or in the object itself.
+    private struct Piece: Sendable {
+        var name: String
+        var object: StoredObject
+        /// The position of the part. The pages in the object itself count as the last one.
+        var part: Int
+        /// The positions of the pages of each target, in order.
+        var shares: [(target: Target, positions: Range<Int>)]
+        /// The number of the first round that needs the piece.
+        var since: UInt64
+    }
+
+    /// The number of objects that are read at once. Each can have 8 MiB.
+    private static let width = 4
+
+    let storage: any DqliteBackupStorage
+    let history: History
+    let targets: [Target]
+    /// If the rounds have other databases too: the likely size of their lists. Only these lists and the pages of the
+    /// targets are then read, and the digests stand in for the checksums of the objects.
+    var listSize: Int?
+    /// Receives the number of bytes that were read.
+    var progress: (Int) -> Void = { _ in }
+
+    /// Fills the targets. If an object is missing or damaged, only those that need it fail.
+    func run() async throws {
+        for target in self.targets where target.entry.incompleteSince != 0 {
+            target.fail(
+                "the leader had not stored a whole copy of it yet, which a later moment may have",
+                since: target.entry.incompleteSince)
+        }
+        try await self.addRounds()
+        try await self.addBases()
+        for target in self.targets where !target.isIntact {
+            target.fail("its pages do not match its digest", since: target.entry.fullCopySince)
+        }
+        let failed = self.targets.filter { $0.failure != nil }
+        guard self.listSize != nil, !failed.isEmpty else { return }
+        // Only the checksums of whole objects tell which one is damaged.
+        for target in failed { target.reset() }
+        try await Self(storage: self.storage, history: self.history, targets: failed, progress: self.progress).run()
+    }
+
+    private func addRounds() async throws {
+        var wanted: [History.ID: [Target]] = [:]
+        func follow(_ link: BackupLink, for target: Target) {
+            if let id = link.id, link.index > target.entry.fullCopy.index { wanted[id, default: []].append(target) }
+        }
+        for target in self.targets where target.failure == nil { follow(target.entry.changes, for: target) }
+        let oldest = self.targets.map(\.entry.changesSince).filter { $0 > 0 }.min() ?? 1
+        var (objects, pieces) = ([History.ID: Result<StoredObject, UnusableObject>](), [Piece]())
+        var last: UInt64 = 0
+        while let id = wanted.keys.max(), let targets = wanted.removeValue(forKey: id) {
+            guard let round = self.history.round(id) else {
+                let name = self.history.name(ofMissing: id, in: "rounds")
+                for target in targets { target.fail("\(name) is missing", since: id.number) }
+                continue
+            }
+            if objects[id] == nil {
+                // Only a round tells which one comes before it. But a database that is busy has usually been so before.
+                let count = id.number + 1 == last ? Self.width - 1 : 0
+                let earlier = stride(from: id.number - 1, through: oldest, by: -1).prefix(count)
+                let rounds = [round] + earlier.compactMap(self.history.round(numbered:))
+                let results = try await self.read(rounds.map { (self.history.name(of: $0), $0.id) }, self.listSize)
+                objects = Dictionary(uniqueKeysWithValues: zip(rounds.map(\.id), results))
+            }
+            last = id.number
+            guard let object = objects.removeValue(forKey: id) else { continue }
+            let links = self.plan(object, self.history.name(of: round), for: targets, since: id.number, in: &pieces)
+            for (target, link) in links where link.number < id.number { follow(link, for: target) }
+            if pieces.count >= Self.width { try await self.add(exchange(&pieces, with: [])) }
+        }
+        try await self.add(pieces)
+    }
+
+    private func addBases() async throws {
+        var bases: [(name: String, id: History.ID, target: Target)] = []
+        for target in self.targets where target.failure == nil {
+            guard let id = target.entry.fullCopy.id else { continue }
+            if let parts = self.history.bases[id] {
+                bases.append((self.history.name(ofBase: id, parts: parts), id, target))
+            } else {
+                let name = self.history.name(ofMissing: id, in: "bases")
+                target.fail("\(name) is missing", since: target.entry.fullCopySince)
+            }
+        }
+        for first in stride(from: 0, to: bases.count, by: Self.width) {
+            let group = bases[first...].prefix(Self.width)
+            var pieces: [Piece] = []
+            for (base, object) in zip(group, try await self.read(group.map { ($0.name, $0.id) }, nil)) {
+                self.plan(object, base.name, for: [base.target], since: base.target.entry.fullCopySince, in: &pieces)
+            }
+            try await self.add(pieces)
+        }
+    }
+
+    /// Appends the pieces of an object. Returns the targets that it has, with the link to their earlier changes.
+    @discardableResult
+    private func plan(
+        _ result: Result<StoredObject, UnusableObject>, _ name: String, for targets: [Target], since: UInt64,
+        in pieces: inout [Piece]
+    ) -> [(Target, BackupLink)] {
+        var remaining = Dictionary(targets.map { (DatabaseKey($0.entry.name), $0) }) { first, _ in first }
+        var links: [(Target, BackupLink)] = []
+        switch result {
+        case .failure(let error): for target in targets { target.fail(error.description, since: since) }
+        case .success(let object):
+            let (size, parts) = (Int(object.content.pagesPerPart), object.content.partChecksums.count)
+            var end = 0
+            for entry in object.content.databases {
+                var position = end
+                end += Int(entry.storedPages)
+                guard let target = remaining.removeValue(forKey: DatabaseKey(entry.name)) else { continue }
+                links.append((target, entry.earlierChanges))
+                while position < end {
+                    let part = min(position / size, parts)
+                    let next = part == parts ? end : min(end, (part + 1) * size)
+                    if pieces.last?.name != name || pieces.last?.part != part {
+                        pieces.append(Piece(name: name, object: object, part: part, shares: [], since: since))
+                    }
+                    pieces[pieces.count - 1].shares.append((target, position - part * size..<next - part * size))
+                    position = next
+                }
+            }
+            for target in remaining.values { target.fail("\(name) lacks its pages", since: since) }
+        }
+        return links
+    }
+
+    /// Adds the pages of some pieces, the newest first.
+    private func add(_ pieces: [Piece]) async throws {
+        for first in stride(from: 0, to: pieces.count, by: Self.width) {
+            let group = Array(pieces[first...].prefix(Self.width))
+            let results = try await Self.concurrently(group) { [storage] in try await Self.records(of: $0, storage) }
+            for (piece, result) in zip(group, results) {
+                switch result {
+                case .failure(let error):
+                    for share in piece.shares { share.target.fail(error.description, since: piece.since) }
+                case .success(let (start, records)):
+                    self.progress(records.count)
+                    try await blocking {
+                        for (target, positions) in piece.shares {
+                            try target.add(positions.lowerBound - start..<positions.upperBound - start, of: records)
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the records of a piece, and the position of the first one.
+    private static func records(of piece: Piece, _ storage: any DqliteBackupStorage) async throws -> (Int, [UInt8]) {
+        let (object, isPart) = (piece.object, piece.part < piece.object.content.partChecksums.count)
+        if let rest = object.rest {
+            return (0, isPart ? try await storage.part(piece.part, of: piece.name, object.content) : rest)
+        }
+        let (name, offset) =
+            isPart ? (History.name(ofPart: piece.part, of: piece.name), 0) : (piece.name, object.offset)
+        let (start, end) = (piece.shares[0].positions.lowerBound, piece.shares.last?.positions.upperBound ?? 0)
+        let range = offset + start * StoredObject.recordSize..<offset + end * StoredObject.recordSize
+        let records = try await storage.range(range, of: name)
+        guard records.count == range.count else { throw UnusableObject(description: "\(name) is damaged") }
+        return (start, records)
+    }
+
+    private func read(_ objects: [(name: String, id: History.ID)], _ listSize: Int?) async throws
+        -> [Result<StoredObject, UnusableObject>]
+    {
+        try await Self.concurrently(objects) { [storage] object in
+            guard let listSize else { return try await storage.object(object.name, id: object.id) }
+            return try await storage.start(of: object.name, id: object.id, size: listSize)
+        }
+    }
+
+    private static func concurrently<Item: Sendable, Value: Sendable>(
+        _ items: [Item], _ read: @escaping @Sendable (Item) async throws -> Value
+    ) async throws -> [Result<Value, UnusableObject>] {
+        try Task.checkCancellation()
+        return try await withThrowingTaskGroup(of: (Int, Result<Value, UnusableObject>).self) { group in
+            for (position, item) in items.enumerated() {
+                group.addTask {
+                    do {
+                        return (position, .success(try await read(item)))
+                    } catch let error as UnusableObject {
+                        return (position, .failure(error))
+                    }
+                }
+            }
+            var results: [(Int, Result<Value, UnusableObject>)] = []
+            for try await result in group { results.append(result) }
+            return results.sorted { $0.0 < $1.0 }.map(\.1)
+        }
+    }
+}

@@ -1,0 +1,82 @@
+import DqliteRaft
+import DqliteTransport
+import NIOCore
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
+/// Finds the nodes that form a cluster with DNS names, which together have the addresses of all of them.
+///
+/// DNS can return different addresses to different nodes while they start. Two nodes whose lists differ must not form
+/// two clusters (rule 39). Therefore, a node does not report a new list until it has stayed the same for
+/// ``DiscoverySettings/settlingTime``, and it forms a cluster only with lists that it received in the last half of that time.
+struct Discovery: Sendable {
+    private let names: [DqliteAddress]
+    /// The number of nodes.
+    let count: Int
+    /// The address of this node.
+    private let own: DqliteAddress
+    private let settings: DiscoverySettings
+    /// The last addresses, and when they changed.
+    private var last: (addresses: [String], since: ContinuousClock.Instant)?
+
+    /// - Parameter count: The number of nodes, which must be the same on all nodes.
+    init(names: [DqliteAddress], count: Int, own: DqliteAddress, settings: DiscoverySettings) {
+        self.names = names
+        self.count = count
+        self.own = own
+        self.settings = settings
+    }
+
+    /// Whether lists that this node received after `start` are recent enough to form a cluster.
+    func isRecent(since start: ContinuousClock.Instant, now: ContinuousClock.Instant) -> Bool {
+        now - start <= self.settings.settlingTime / 2
+    }
+
+    /// Returns the nodes at the current addresses. Blocks until DNS responds.
+    func founders(now: ContinuousClock.Instant) -> Founders {
+        // If the nodes have both IPv4 and IPv6 addresses, use those of one kind, so that each node appears only once.
+        let isIPv6 = self.own.host?.contains(":") ?? false
+        let found = self.names.flatMap { name in
+            (self.settings.resolve ?? Self.resolve)(name.host ?? "").filter { $0.contains(":") == isIPv6 }
+                .map { DqliteAddress.hostname($0, port: name.port ?? 0).description }
+        }
+        let addresses = Set(found).sorted()
+        var next = self
+        let since = self.last.flatMap { $0.addresses == addresses ? $0.since : nil } ?? now
+        next.last = (addresses, since)
+        return Founders(
+            addresses.map { Founders.Founder(address: $0, role: .voter) }, discovery: next,
+            obstacle: self.obstacle(addresses, for: now - since))
+    }
+
+    private func obstacle(_ addresses: [String], for duration: Duration) -> String? {
+        let names = self.names.map(\.description).joined(separator: ", ")
+        let list = addresses.isEmpty ? "no address" : addresses.joined(separator: ", ")
+        if addresses.count != self.count { return "DNS returns \(list) for \(names), but there must be \(self.count)" }
+        if !addresses.contains(self.own.description) {
+            return "DNS returns \(list) for \(names), but not the address of this node, \(self.own)"
+        }
+        return duration < self.settings.settlingTime ? "the addresses of \(names) have just changed" : nil
+    }
+
+    /// The ID of a new node, which depends on the name of its machine, because its address can change. A node that has
+    /// lost its data therefore returns to its cluster as the same member.
+    static var id: UInt64 {
+        withUnsafeTemporaryAllocation(of: CChar.self, capacity: 256) { name in
+            name.initialize(repeating: 0)
+            gethostname(name.baseAddress!, name.count - 1)
+            return Founders.id(for: String(cString: name.baseAddress!))
+        }
+    }
+
+    /// Asks the system's resolver. Remembered addresses would not be recent enough to form a cluster.
+    static func resolve(_ host: String) -> [String] {
+        (try? HostResolver.systemLookup(host))?.compactMap(\.ipAddress) ?? []
+    }
+}

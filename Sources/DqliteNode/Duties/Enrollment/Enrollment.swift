@@ -1,0 +1,80 @@
+import DqliteMembership
+import DqliteRaft
+import DqliteTransport
+
+/// Makes this node a member of its cluster, and keeps its identity and the addresses of the members current.
+struct Enrollment: Sendable {
+    let member: Membership
+    let directory: DataDirectory
+    /// The nodes with which this node forms a cluster, or `nil` if there is no such list.
+    let founders: Founders?
+    let configuration: DqliteNodeConfiguration
+
+    private var joining: Joining { Joining(member: self.member, directory: self.directory) }
+
+    /// Returns addresses of members. If all members have new addresses, they find each other there.
+    func seeds() async -> [String] {
+        await self.founders?.refreshed().list.map(\.address) ?? self.configuration.addressesToJoin
+    }
+
+    /// Forms or joins a cluster if the configuration says so, and waits until the node is a member.
+    func enter() async throws {
+        if let founders {
+            try await Forming(founders: founders, joining: self.joining).run()
+        } else if case .join(_, let role) = self.configuration.start, try await self.joining.isNeeded {
+            try await self.joining.enter(as: role.server) { self.configuration.addressesToJoin }
+        }
+        // The only voter becomes the leader in almost no time. In a larger cluster, the node is ready without a leader.
+        if self.member.isAlone { try await self.member.state.wait(until: { $0.isServing }) }
+    }
+
+    /// Whether the node is a member that would join its cluster again after a removal.
+    var mayReturn: Bool {
+        self.member.isMember && (self.founders != nil || !self.configuration.addressesToJoin.isEmpty)
+    }
+
+    func returnAfterRemoval() async throws {
+        let role = self.founders?.role(of: self.member.address) ?? self.configuration.roleToJoin
+        try await self.joining.returnAfterRemoval({ await self.seeds() }, as: role)
+    }
+
+    /// Removes this node from the cluster, unless it is the only member.
+    func leave() async throws {
+        let others = self.member.driver.view.configuration.servers.filter { $0.id != self.member.id }
+        if !others.isEmpty { try await self.joining.leave(others.map(\.address)) }
+    }
+
+    /// Keeps the members' addresses in the cluster's configuration up to date. Runs until the task is canceled.
+    func keepAddresses() async throws {
+        while true {
+            let view = self.member.driver.view
+            // Followers connect to each other only for an election, and DNS may have failed together with the leader.
+            for server in view.configuration.servers where self.configuration.dial == nil {
+                if let host = DqliteAddress(server.address)?.host { HostResolver.shared.remember(host) }
+            }
+            for change in self.member.transport.keepAddresses(in: view.configuration, isLeader: view.role == .leader) {
+                // A change that fails is proposed again later.
+                self.member.driver.change(.member(change)) { _ in }
+            }
+            if view.role != .leader, let own = view.configuration[self.member.id], own.address != self.member.address {
+                for seed in await self.seeds() where seed != self.member.address {
+                    _ = try? await self.member.introduce(to: seed)
+                }
+            }
+            // A single node becomes the leader immediately, and should have its address before others join it.
+            let hasMoved = self.member.isAlone && view.configuration[self.member.id]?.address != self.member.address
+            try await Task.sleep(for: hasMoved ? .milliseconds(10) : .seconds(1))
+        }
+    }
+
+    /// Waits until a longer promise from before this start has expired, and saves the current one. Otherwise, the next
+    /// start would also wait for the longer promise.
+    func shortenPromise(from former: Duration) async throws {
+        guard former > self.configuration.promise else { return }
+        try await Task.sleep(for: former)
+        _ = try await blocking {
+            try self.directory.setIdentity(
+                nodeID: self.member.id.rawValue, address: self.member.address, promise: self.configuration.promise)
+        }
+    }
+}

@@ -1,0 +1,146 @@
+import DqliteEngine
+import DqliteFiles
+import DqliteLog
+import DqliteMembership
+import DqliteProtocol
+import DqliteRaft
+import Logging
+import NIOCore
+import ServiceLifecycle
+import Synchronization
+
+/// Replaces the data of a damaged node with a fresh copy (rule 45).
+///
+/// It outlives the member, and acts while there is none.
+final class DataReplacement: Sendable {
+    private let configuration: DqliteNodeConfiguration
+    private let peers: PeerClient
+    private let logger: Logger
+    private let formerMembers = Mutex<[String]>([])
+
+    init(_ configuration: DqliteNodeConfiguration, peers: PeerClient, logger: Logger) {
+        (self.configuration, self.peers, self.logger) = (configuration, peers, logger)
+    }
+
+    /// The addresses of the members, as the node knew them before it found damage.
+    var formerAddresses: [String] { self.formerMembers.withLock { $0 } }
+
+    /// Returns the ID of this node.
+    func chooseID(in directory: DataDirectory, last: UInt64?, _ founders: Founders?) async throws -> UInt64 {
+        let identity = try await blocking {
+            do throws(FileError) {
+                try directory.finishSettingAside()
+            } catch {
+                throw DqliteNodeError(.dataDirectory, "cannot move the damaged files", error)
+            }
+            return try directory.identity()
+        }
+        if let identity { try await self.checkIsNoCopy(identity, in: directory, founders) }
+        if directory.isRepairing { try await self.recallMembers(fromLog: directory.damaged + "/log") }
+        var chosen = self.configuration.id ?? founders?.id(of: self.configuration) ?? identity?.nodeID ?? last
+        if chosen == nil, founders?.discovery == nil || directory.isRepairing { chosen = await self.formerID(founders) }
+        return chosen ?? directory.formerID ?? self.configuration.defaultID
+    }
+
+    /// Returns the ID of the member with this node's address, or `nil` if no other node knows such a member.
+    ///
+    /// With this ID, a node that has lost its data returns to its cluster, even if the ID was derived from an earlier
+    /// address.
+    private func formerID(_ founders: Founders?) async -> UInt64? {
+        let own = self.configuration.ownAddress
+        for seed in self.otherAddresses(founders) {
+            let members = (try? await self.peers.ask(seed, ClusterRequest.members))?.servers ?? []
+            if let member = members.first(where: { $0.address == own }) { return member.serverID }
+        }
+        return nil
+    }
+
+    /// Reads the members from what is left of a log, unless they are known.
+    func recallMembers(fromLog path: String) async throws {
+        guard self.formerMembers.withLock({ $0.isEmpty }) else { return }
+        let stored = try await blocking { Log.readableConfigurations(ofDirectory: path) }
+        if let configuration = try? stored.last?.decoded() { self.remember(configuration) }
+    }
+
+    func remember(_ configuration: Configuration) {
+        let servers = configuration.servers
+        // The address of a single node can change at each start.
+        if servers.count > 1 { self.formerMembers.withLock { $0 = servers.map(\.address) } }
+    }
+
+    /// The addresses at which this node can ask for its cluster.
+    private func otherAddresses(_ founders: Founders?) -> [String] {
+        let configured = founders?.list.map(\.address) ?? self.configuration.addressesToJoin
+        let all = Set(configured + self.formerMembers.withLock { $0 })
+        return all.subtracting([self.configuration.ownAddress]).sorted()
+    }
+
+    /// Throws if the identity was copied from a member that is running, and another member belongs at this address.
+    private func checkIsNoCopy(_ identity: NodeIdentity, in directory: DataDirectory, _ founders: Founders?)
+        async throws
+    {
+        guard self.otherAddresses(founders).contains(identity.address) else { return }
+        guard let owner = try? await self.peers.ask(identity.address, VerifyRequest(), timeout: .seconds(5)),
+            owner.copy.serverID == identity.nodeID,
+            let own = owner.servers.first(where: { $0.address == self.configuration.ownAddress }),
+            own.serverID != identity.nodeID
+        else { return }
+        throw DqliteNodeError.damage(
+            .identity,
+            "\(directory.identityPath) belongs to node \(identity.nodeID), which is running at \(identity.address)")
+    }
+
+    /// Waits until the other members have a leader, because this node cannot use its log or its identity. A leader has
+    /// every committed entry, so the cluster then does not need these files.
+    ///
+    /// - Returns: `false` if the service has ended in the meantime.
+    /// - Throws: `error` if the node knows no other members.
+    func waitForLeader(after error: DqliteNodeError, as id: UInt64?, _ founders: Founders?) async throws -> Bool {
+        guard let problem = error.damage, founders?.discovery != nil || !self.otherAddresses(founders).isEmpty else {
+            throw error
+        }
+        let hasLeader: Void? = try? await cancelWhenGracefulShutdown {
+            var reminder = ContinuousClock.now
+            try await Backoff(longest: .milliseconds(250)).retry {
+                if ContinuousClock.now >= reminder {
+                    self.logger.log(Damage(problem: problem))
+                    reminder = .now + .seconds(60)
+                }
+                let addresses = self.otherAddresses(await founders?.refreshed())
+                let members = try? await self.peers.askLeader(knownTo: addresses, ClusterRequest.members)
+                // Another cluster may be running at these addresses.
+                let own = self.configuration.ownAddress
+                return members?.response.servers.contains { $0.serverID == id || $0.address == own } ?? false
+            }
+        }
+        return hasLeader != nil
+    }
+
+    /// Waits until the disk has space for a new log, because the replacement of the data has failed. The program may
+    /// use the other nodes meanwhile.
+    ///
+    /// - Returns: `false` if the service has ended in the meantime.
+    /// - Throws: `error` if the disk has that space already.
+    func waitForSpace(after error: DqliteNodeError, in directory: DataDirectory) async throws -> Bool {
+        let needed = 2 * self.configuration.log.segmentSize
+        @Sendable func hasSpace() -> Bool { DiskSpace(at: directory.path)?.free ?? .max >= needed }
+        if try await blocking(hasSpace) { throw error }
+        self.logger.error(
+            "The repair of this node waits for disk space", metadata: ["error": "\(error)", "bytes": "\(needed)"])
+        let wait: Void? = try? await cancelWhenGracefulShutdown {
+            try await Backoff().retry { try await blocking(hasSpace) }
+        }
+        return wait != nil
+    }
+
+    /// Moves the data aside, so that the node starts empty.
+    func setAside(_ damage: Damage, in directory: DataDirectory) async throws(DqliteNodeError) {
+        do {
+            try await blocking { try directory.setAside(damage) }
+        } catch {
+            throw DqliteNodeError.damage(.dataDirectory, "\(damage.problem), and the repair has failed: \(error)")
+        }
+        self.logger.warning(
+            "Moved this node's data aside; receiving a fresh copy", metadata: ["file.path": "\(directory.damaged)"])
+    }
+}

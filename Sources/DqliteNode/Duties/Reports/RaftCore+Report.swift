@@ -1,0 +1,68 @@
+import DqliteEngine
+import DqliteProtocol
+import DqliteRaft
+
+extension RaftCore {
+    /// Returns the parts of the node's report that Raft knows.
+    func report(now: MonotonicInstant) -> NodeReport {
+        var report = NodeReport()
+        report.serverID = self.raft.id.rawValue
+        report.clusterVersion = UInt64(self.raft.configuration.version.rawValue)
+        report.term = self.raft.term.rawValue
+        // A node that cannot start an election never forgets its leader.
+        let hasContact = self.raft.role == .leader || self.raft.leaderSilence <= self.settings.electionTimeout * 2
+        report.leaderID = hasContact ? self.raft.leader?.rawValue ?? 0 : 0
+        report.commitIndex = self.raft.commitIndex.rawValue
+        if self.raft.isRestored { report.problem = "its data directory is an old copy" }
+        if self.filesAreFull { report.problem = "its databases cannot grow; the disk is full" }
+        if self.shortages.log.exists { report.problem = "its log cannot grow; the disk may be full" }
+        if let problem = self.shortages.apply.problem { report.problem = "it cannot apply entries: \(problem)" }
+        let peers = self.raft.peers
+        report.members = self.raft.configuration.servers.map { server in
+            var member = MemberReport(
+                serverID: server.id.rawValue, address: server.address, role: server.role.serverRole)
+            (member.awaitsVote, member.automatic) = (server.awaitsVote, server.isAutomatic)
+            guard let peer = peers.first(where: { $0.id == server.id }) else { return member }
+            (member.follows, member.needsSnapshot, member.damaged) = (true, peer.needsSnapshot, !peer.isHealthy)
+            member.lag = report.commitIndex - min(report.commitIndex, peer.stored.rawValue)
+            member.silenceMilliseconds = self.silence(of: peer, now: now).wholeMilliseconds
+            return member
+        }
+        return report
+    }
+
+    private func silence(of peer: PeerStatus, now: MonotonicInstant) -> Duration {
+        // A response that is slower than a lease shows only in `lastContact`, which is up to an election timeout late.
+        let slow = self.lastContact[peer.id].map { now - $0 + self.settings.electionTimeout }
+        let known = [peer.acknowledged.map { now - $0 }, slow].compactMap(\.self).min()
+        return known ?? self.firstAttempt[peer.id].map { now - $0 } ?? .zero
+    }
+}
+
+extension Membership {
+    /// Returns the report without the parts that need the disk or the engine.
+    func reportOfRaft() async throws -> NodeReport {
+        var report = try await blocking { self.driver.inspect { $0.report(now: .now) } }
+        report.address = self.address
+        report.clusterNumber = self.greeter.cluster?.number ?? 0
+        report.programVersion = Release.programVersion
+        report.serving = self.driver.isServing
+        report.appliedIndex = self.driver.appliedIndex.rawValue
+        report.failureDomain = self.failureDomain
+        let state = self.state.current
+        if state.isDisputed { report.problem = "its databases differ from other copies" }
+        if let damage = state.damage { report.problem = damage.problem }
+        for position in report.members.indices where report.members[position].follows {
+            let id = NodeID(report.members[position].id)
+            report.members[position].connectionError = self.transport.failure(of: id) ?? ""
+        }
+        return report
+    }
+}
+
+extension MemberReport {
+    var id: UInt64 { self.serverID }
+    var silence: Duration { .milliseconds(self.silenceMilliseconds) }
+    /// Whether the member is a voter, or is about to become one.
+    var hasSeat: Bool { self.role == .voter || self.awaitsVote }
+}

@@ -1,0 +1,61 @@
+import DqliteEngine
+import DqliteFiles
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+import NIOCore
+
+/// The one status of a node, from which its metrics, its warnings, and `dqlite status` come.
+struct Reporter: Sendable {
+    let member: Membership
+    let data: LocalData
+    let backup: BackupKeeper
+    let schedule: BackupSchedule
+    let definitions: LoadedDefinitions
+    let security: NodeSecurity?
+
+    /// - Parameter countsFreePages: Whether the report has the free pages of the databases, which no metric needs.
+    func report(countsFreePages: Bool) async throws -> NodeReport {
+        let partial = try await self.member.reportOfRaft()
+        return try await blocking {
+            var report = partial
+            if !report.serving { self.member.state.current.removal?.describe(in: &report) }
+            if report.problem.isEmpty { report.problem = self.data.engines.engine?.damage.values.min() ?? "" }
+            if report.problem.isEmpty, self.data.directory.isRepairing {
+                report.problem = "it is replacing damaged files"
+            }
+            if report.problem.isEmpty, let name = self.data.engines.engine?.failingCheckpoint {
+                report.problem = "it cannot write a checkpoint of the database \(name.debugDescription)"
+            }
+            if let disk = DiskSpace(at: self.data.directory.path) {
+                (report.diskFree, report.diskSize) = (UInt64(disk.free), UInt64(disk.size))
+            }
+            report.continuousBackup = self.backup.report()
+            report.backupAgeMilliseconds = self.schedule.lastAge.map { max(1, $0.wholeMilliseconds) } ?? 0
+            report.backupError = self.schedule.lastError ?? ""
+            self.security?.describe(in: &report)
+            report.definitions = try self.definitions.get().record.list
+            report.logSize = UInt64(self.data.log.status.size)
+            report.databases = (try? self.data.engines.engine?.databaseReports(countsFreePages: countsFreePages)) ?? []
+            return report
+        }
+    }
+
+    /// Returns why this node is not a member that has current data, or `nil` if it is one. Takes up to a second.
+    func obstacleToReadiness() async -> String? {
+        if self.member.state.current.removal != nil { return "this node was removed from the cluster" }
+        guard self.member.isMember, let own = self.member.driver.view.configuration[self.member.id] else {
+            return "this node is not a member of a cluster"
+        }
+        if own.role == .spare { return "this node is a spare, which has no data" }
+        if self.member.state.current.damage != nil { return "this node has damaged files" }
+        guard
+            (try? await self.member.driver.waitUntilCurrent(within: .seconds(1), atMost: .seconds(1), retries: false))
+                != nil
+        else {
+            let hasLeader = ((try? await self.member.reportOfRaft())?.leaderID ?? 0) != 0
+            return hasLeader ? "this node lags behind the leader" : "this node knows no leader"
+        }
+        return own.awaitsVote ? "this node does not have its vote yet" : nil
+    }
+}

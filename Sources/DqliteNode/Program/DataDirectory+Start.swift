@@ -1,0 +1,66 @@
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+import Logging
+
+/// Prepares a directory for a member. The methods block on disk I/O.
+extension DataDirectory {
+    /// Throws an error if the directory belongs to another node.
+    func check(belongsTo id: UInt64) throws(DqliteNodeError) {
+        guard let identity = try self.identity(), identity.nodeID != id else { return }
+        throw DqliteNodeError(
+            .identity, "the directory \(self.path) belongs to node \(identity.nodeID), not to node \(id)")
+    }
+
+    /// Opens the log, finishes what a crash has interrupted, and creates a cluster if the configuration says so.
+    func openLog(of node: Greeter.Node, _ configuration: DqliteNodeConfiguration, logger: Logger) throws -> Log {
+        var settings = configuration.log
+        settings.awaitsAllocationLimit = true
+        let log = try Log(directory: self.log, archive: configuration.logArchive, configuration: settings)
+        if log.tornBytes > 0 {
+            logger.notice(
+                "Removed an incomplete write from the end of the log",
+                metadata: ["dqlite.log.bytes": "\(log.tornBytes)"])
+        }
+        do {
+            try SnapshotInstallation.finish(in: self, log: log)
+            try self.finishFetches(recordedIn: log)
+            if log.isPristine, let name = self.firstDatabase {
+                throw DqliteNodeError.damage(
+                    .dataDirectory, "\(self.log) is missing or empty, but \(self.databases)/\(name) exists")
+            }
+            if configuration.bootstraps(as: node.id), log.isPristine, !self.isRepairing {
+                let server = Configuration.Server(
+                    id: NodeID(node.id), address: node.address, role: .voter, directory: node.directory)
+                let first = Configuration(cluster: .new(), servers: [server], version: node.version)
+                try log.bootstrap(first.withAutomaticRoles)
+            }
+        } catch {
+            log.close()
+            throw error
+        }
+        return log
+    }
+
+    /// Returns a greeter that knows the cluster of this directory, and records the one that the node joins.
+    ///
+    /// - Parameter newest: The newest configuration in the log.
+    func makeGreeter(
+        of node: Greeter.Node, in newest: Configuration?, logger: Logger, failed: @escaping @Sendable (String) -> Void
+    ) throws -> Greeter {
+        let cluster = try newest.flatMap { try self.identity()?.cluster(with: $0) }
+        var greeted = node
+        if cluster == nil, self.isRepairing {
+            (greeted.isRepairing, greeted.formerCluster) = (true, self.formerCluster)
+        }
+        #if PlantedDefects
+            if PlantedDefect.current == .formsDuringRepair { greeted = node }
+        #endif
+        let greeter = Greeter(greeted, cluster: cluster, logger: logger, failed: failed) { [weak self] in
+            // Connections that are closing must not keep the directory locked.
+            try self?.setCluster($0)
+        }
+        if let newest { greeter.update(newest) }
+        return greeter
+    }
+}

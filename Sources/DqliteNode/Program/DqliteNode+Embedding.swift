@@ -1,0 +1,24 @@
+package import DqliteEngine
+package import DqliteMembership
+package import NIOCore
+import Synchronization
+
+/// What a database in the same process needs from its node.
+extension DqliteNode {
+    /// Returns a caller in the same process, or `nil` if the node is not running.
+    package func makeCaller(on eventLoop: any EventLoop) -> Caller? {
+        self.clients.withLock { $0 }.map { Caller(node: $0, eventLoop: eventLoop) }
+    }
+
+    /// The address at which others reach the node, or `nil` if it is not running.
+    package var runningAddress: DqliteAddress? { self.clients.withLock { $0 }.flatMap { DqliteAddress($0.address) } }
+
+    package var newestIndex: NewestIndex { self.watchers.newest }
+
+    /// The definitions of the node, or none if it has not started.
+    package var definitions: Definitions { self.loadedDefinitions.current }
+    package var functions: [DqliteFunction] { self.configuration.functions }
+
+    /// The addresses of the members that this node knew before it set its files aside.
+    package var formerAddresses: [DqliteAddress] { self.replacement.formerAddresses.compactMap(DqliteAddress.init) }
+}

@@ -1,0 +1,362 @@
+import DqliteEngine
+import DqliteFiles
+import DqliteLog
+import DqliteLogging
+public import DqliteMembership
+import DqliteProtocol
+import DqliteRaft
+public import Logging
+import NIOCore
+import NIOPosix
+public import ServiceLifecycle
+import Synchronization
+
+/// A node that serves SQLite databases to clients. Clients can use the dqlite and the protobuf encoding on the same
+/// port.
+///
+/// The initializer has no side effects. Call ``run()`` to start the node:
+///
+/// ```swift
+/// let node = DqliteNode(
+///     configuration: .init(address: .hostname("127.0.0.1"), dataDirectory: "data"), logger: logger)
+/// try await ServiceGroup(services: [node], gracefulShutdownSignals: [.sigterm], logger: logger).run()
+/// ```
+public final class DqliteNode: Service {
+    let configuration: DqliteNodeConfiguration
+    let logger: Logger
+    /// Whether the limits were lowered, because the process may open too few files.
+    private let hasLowerLimits: Bool
+    private let readiness = Readiness<DqliteAddress>()
+    let wasRun = Atomic<Bool>(false)
+    /// The nodes with which this node forms a cluster, if ``bootstrap(servers:)`` was called.
+    let founders = Mutex<Founders?>(nil)
+    /// The state that clients share, or `nil` if the node is not running.
+    let clients = Mutex<NodeState?>(nil)
+    /// The components of the running node, or `nil` if it is not running.
+    let member = Mutex<Member?>(nil)
+    // These parts outlive the member, which a repair replaces.
+    let watchers = LeadershipWatchers()
+    let schedule: BackupSchedule
+    let replacement: DataReplacement
+    let loadedDefinitions: LoadedDefinitions
+    private let security: NodeSecurity?
+
+    /// Creates a node without starting it.
+    ///
+    /// - Parameters:
+    ///   - configuration: The configuration, which ``run()`` validates.
+    ///   - logger: The logger. The node logs requests at the trace level, and connections at the debug level.
+    public init(configuration: DqliteNodeConfiguration, logger: Logger) {
+        var fitting = configuration
+        fitting.limits = configuration.limits.fitting(descriptors: DqliteNodeConfiguration.Limits.descriptors)
+        self.hasLowerLimits = fitting.limits != configuration.limits
+        (self.configuration, self.logger) = (fitting, logger.escaping)
+        (self.security, self.loadedDefinitions) = (NodeSecurity(fitting), LoadedDefinitions(fitting))
+        self.schedule = BackupSchedule(fitting.backups, logger: self.logger)
+        self.replacement = DataReplacement(
+            fitting, peers: PeerClient(fitting, self.security?.credentials), logger: self.logger)
+    }
+
+    /// Waits until the node is ready, and returns the address on which it listens. If the configured port is zero, the
+    /// address has the port that was bound.
+    ///
+    /// - Throws: The error of ``run()`` if the node cannot start, ``DqliteNodeError/Code/stopped`` if it has stopped,
+    ///   or `CancellationError` if the task is canceled.
+    public func waitUntilReady() async throws -> DqliteAddress { try await self.readiness.wait() }
+
+    /// Runs the node until the service shuts down gracefully or the task is canceled. You can call this method only
+    /// once.
+    ///
+    /// On a graceful shutdown, the node accepts no more connections, waits up to
+    /// ``DqliteNodeConfiguration/Timeouts/shutdown`` for running requests, and rolls back open transactions. If you
+    /// cancel the task, the node interrupts running requests.
+    ///
+    /// - Throws: ``DqliteNodeError`` if the node cannot start or has to stop.
+    public func run() async throws {
+        guard !self.wasRun.exchange(true, ordering: .relaxed) else {
+            throw DqliteNodeError(.stopped, "the node has already run; create another one")
+        }
+        defer { self.watchers.finish() }
+        do {
+            let tasks = TaskOwner()
+            try await tasks.run { try await self.serve(tasks) }
+            self.readiness.fail(DqliteNodeError(.stopped, "the node has stopped"))
+        } catch let error as DqliteNodeError {
+            self.readiness.fail(error)
+            throw error
+        }
+    }
+
+    private func serve(_ tasks: TaskOwner) async throws {
+        try self.configuration.validate()
+        if let security { try await blocking { try security.load() } }
+        if !self.loadedDefinitions.isEmpty { try await blocking { try self.loadedDefinitions.check() } }
+        let backup = self.configuration.continuousBackup
+        let storage = backup.isEnabled ? try await blocking { try backup.makeStorage() } : nil
+        self.logMemoryLimits()
+        if self.hasLowerLimits {
+            self.logger.warning(
+                "Lowered the limits for connections and databases; raise the limit for open files",
+                metadata: [
+                    "connections": "\(self.configuration.limits.connections)",
+                    "databases": "\(self.configuration.limits.databases)",
+                ])
+        }
+        let address = try await self.resolvedAddress()
+        // Probes get responses while the node recovers its databases or waits for a repair.
+        let http = try await HTTPServer.start(for: self, tasks: tasks)
+        do {
+            try await self.serve(at: address, backingUpTo: storage)
+        } catch {
+            await http?.stop()
+            throw error
+        }
+        await http?.stop()
+    }
+
+    /// Runs one member after another, until the service ends or the node has to stop.
+    private func serve(at address: SocketAddress, backingUpTo storage: (any DqliteBackupStorage)?) async throws {
+        var place = Place(address: address)
+        let founders = self.founders.withLock { $0 } ?? self.configuration.founders
+        // After damage, the node starts again with an empty directory.
+        while true {
+            let directory = try await blocking { try DataDirectory(path: self.configuration.dataDirectory) }
+            defer { directory.unlock() }
+            let damage: Damage?
+            do {
+                damage = try await self.serve(in: directory, at: &place, founders, storage)
+            } catch let error as DqliteNodeError where error.damage != nil {
+                try await self.replacement.recallMembers(fromLog: directory.log)
+                let hasLeader = try await self.replacement.waitForLeader(after: error, as: place.id, founders)
+                damage = hasLeader ? error.damage.map { Damage(problem: $0) } : nil
+            } catch let error as DqliteNodeError where directory.isRepairing {
+                if try await self.replacement.waitForSpace(after: error, in: directory) { continue }
+                return
+            }
+            guard let damage, !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
+            do throws(DqliteNodeError) {
+                try await self.replacement.setAside(damage, in: directory)
+            } catch {
+                guard try await self.replacement.waitForSpace(after: error, in: directory) else { return }
+            }
+        }
+    }
+
+    /// The address and the ID of a node, which it keeps when it starts again.
+    private struct Place {
+        var address: SocketAddress
+        var id: UInt64?
+    }
+
+    /// Runs a member until the service ends or the member has to stop.
+    ///
+    /// - Returns: The damage because of which the node must replace its data, or `nil` if the service has ended.
+    private func serve(
+        in directory: DataDirectory, at place: inout Place, _ founders: Founders?, _ storage: (any DqliteBackupStorage)?
+    ) async throws
+        -> Damage?
+    {
+        let socketAddress = place.address
+        let id = try await self.replacement.chooseID(in: directory, last: place.id, founders)
+        try await blocking { try directory.check(belongsTo: id) }
+        // Without an identity, the ID may be only a guess.
+        if (try? directory.identity()) != nil { place.id = id }
+        let metrics = NodeMetrics(keepsDurations: self.configuration.httpAddress != nil)
+        let connections = Connections(limits: self.configuration.limits, metrics: metrics, logger: self.logger)
+        let listener = Listener(configuration: self.configuration, logger: self.logger, connections: connections)
+        // Bind first, because other nodes need an address with the actual port. Connections are accepted later.
+        let socket = try await listener.bind(to: socketAddress)
+        let channel = socket.channel
+        do {
+            let (bound, advertised) = try self.addresses(of: channel)
+            var node = Greeter.Node(
+                id: id, address: advertised, directory: DirectoryID(rawValue: 0),
+                needsSecret: !socketAddress.isLoopback && !self.configuration.requiresTLS,
+                listChecksum: founders?.checksum ?? 0)
+            (node.secret, node.requiresTLS) = (self.configuration.clusterSecret, self.configuration.requiresTLS)
+            node.secret?.previous = self.configuration.previousSecret
+            let member = try await self.startMember(node, in: directory, founders, metrics: metrics)
+            place = Place(address: channel.localAddress ?? socketAddress, id: id)
+            self.member.withLock { $0 = member }
+            let clients = member.makeClients()
+            self.clients.withLock { $0 = clients }
+            listener.serve(clients, on: channel)
+            await member.tasks.run {
+                // Unlike the other duties, this one continues while the node shuts down.
+                if let storage {
+                    let duty = Duty(name: "continuous backup") { try await member.backup.run(with: storage) }
+                    _ = member.tasks.start { await duty.run(member.state, self.logger) }
+                }
+                await self.serve(member, clients, at: bound)
+                self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
+                if member.state.current.failure == nil {
+                    if Task.isShuttingDownGracefully { await self.leaderWork.stop() }
+                    await member.changes.stepDown()
+                }
+                if let storage { await member.backup.checkAsFollower(in: storage) }
+                self.member.withLock { $0 = nil }
+                self.clients.withLock { $0 = nil }
+                await self.shutDown(socket, connections)
+                if member.state.current.failure == nil { await member.backup.storeChanges(within: .seconds(5)) }
+            }
+            await Self.end(member)
+            self.replacement.remember(member.driver.view.configuration)
+            if let damage = member.log.damage { throw DqliteNodeError(.engine, "cannot use the log", damage) }
+            let state = member.state.current
+            if let message = state.failure { throw DqliteNodeError(.engine, "the node has stopped: \(message)") }
+            return state.mayReplaceData ? state.damage : nil
+        } catch {
+            self.member.withLock { $0 = nil }
+            self.clients.withLock { $0 = nil }
+            await socket.close()
+            throw error
+        }
+    }
+
+    /// Serves until the service shuts down, the task is canceled, or the node fails.
+    private func serve(_ member: Member, _ clients: NodeState, at bound: DqliteAddress) async {
+        if member.wouldCreateCluster {
+            self.logger.warning(
+                "If this node lost its data, it would create another cluster; start all members with --members")
+        }
+        // Clients in this process can use the other nodes in the meantime.
+        if member.directory.isRepairing { self.readiness.succeed(bound) }
+        let enrollment = Duty(name: "enrollment", isVital: true) {
+            try await member.enrollment.enter()
+            try Task.checkCancellation()
+            self.logger.info("Serving", metadata: ["dqlite.node": "\(clients.id)", "server.address": "\(bound)"])
+            self.readiness.succeed(bound)
+        }
+        let metrics = Duty(name: "metrics") { try await self.publishFigures() }
+        await withDiscardingTaskGroup { group in
+            for duty in [enrollment, metrics] + member.duties(for: clients) {
+                group.addTask { await duty.run(member.state, self.logger) }
+            }
+            _ = try? await cancelWhenGracefulShutdown { try await member.state.wait(until: { $0.mustEnd }) }
+            group.cancelAll()
+        }
+        // A damaged log is reported together with its repair.
+        if let message = member.state.current.failure, member.log.damage == nil {
+            self.logger.critical("The node has failed", metadata: ["error": "\(message)"])
+        }
+    }
+
+    private func addresses(of channel: any Channel) throws -> (bound: DqliteAddress, advertised: String) {
+        guard let socket = channel.localAddress, let ipAddress = socket.ipAddress, let port = socket.port else {
+            throw DqliteNodeError(.address, "cannot get the address of the socket")
+        }
+        let advertised =
+            self.configuration.advertisedAddress
+            ?? .hostname(self.configuration.address.host ?? ipAddress, port: port)
+        if let host = advertised.host, DqliteAddress.wildcards.contains(host) {
+            self.logger.warning(
+                "Advertised address is a wildcard; other nodes cannot connect to it",
+                metadata: ["server.address": "\(advertised)"])
+        }
+        return (.hostname(ipAddress, port: port), advertised.description)
+    }
+
+    private func shutDown(_ socket: ListeningSocket, _ connections: Connections) async {
+        let loop = socket.channel.eventLoop
+        let limit = TimeAmount(self.configuration.timeouts.shutdown)
+        await socket.close()
+        connections.shutDown(.drain)
+        // Interrupted requests end quickly. A connection stays open only if its client does not read, so close it after
+        // another second.
+        let interrupt = loop.scheduleTask(in: limit) { connections.shutDown(.interrupt) }
+        let close = loop.scheduleTask(in: limit + .seconds(1)) { connections.closeAll() }
+        await withTaskCancellationHandler {
+            await connections.closed()
+        } onCancel: {
+            interrupt.cancel()
+            connections.shutDown(.interrupt)
+            _ = loop.scheduleTask(in: .seconds(1)) { connections.closeAll() }
+        }
+        interrupt.cancel()
+        close.cancel()
+    }
+
+    // MARK: Startup
+
+    private func resolvedAddress() async throws -> SocketAddress {
+        let address = self.configuration.address
+        let (host, port) = try address.tcpEndpoint("address", ports: 0...65535)
+        let resolved = try await blocking { [socket = self.configuration.listeningSocket] in
+            if let socket { return try Listener.address(of: socket, expectedPort: port) }
+            do {
+                return try Listener.address(of: host, port: port)
+            } catch {
+                throw DqliteNodeError(.address, "cannot resolve \(host)")
+            }
+        }
+        guard resolved.isLoopback || self.configuration.requiresTLS else {
+            let shown =
+                self.configuration.listeningSocket == nil
+                ? address : .hostname(resolved.ipAddress ?? host, port: resolved.port ?? port)
+            guard self.configuration.allowsInsecureAddress else {
+                throw DqliteNodeError(
+                    .address,
+                    "\(shown) can be reached from other machines, but the node would accept plain text; require TLS "
+                        + "(see docs/security.md), use a loopback address, or set "
+                        + self.configuration.name(of: .insecure))
+            }
+            self.logger.warning(
+                "Listening without TLS; everyone who can reach the port has full access",
+                metadata: ["server.address": "\(shown)"])
+            return resolved
+        }
+        return resolved
+    }
+
+    /// - Parameter node: The identity of this node, without the ID of its data directory.
+    private func startMember(
+        _ node: Greeter.Node, in directory: DataDirectory, _ founders: Founders?, metrics: NodeMetrics
+    )
+        async throws -> Member
+    {
+        let logger = self.logger
+        let surroundings = Member.Surroundings(
+            watchers: self.watchers, schedule: self.schedule, definitions: self.loadedDefinitions,
+            security: self.security, logger: logger)
+        return try await blocking { [configuration = self.configuration] in
+            do {
+                try directory.checkFolders()
+                var node = try directory.prepare(node, log: configuration.log, logger: logger)
+                try directory.renewIfRestored(configuration, logger: logger)
+                let identity =
+                    try directory.identity()
+                    ?? directory.setIdentity(nodeID: node.id, address: node.address)
+                let promise = Duration.microseconds(Int64(clamping: identity.promise))
+                var configuration = configuration
+                if founders != nil { configuration.start = .wait }
+                node.directory = DirectoryID(rawValue: identity.directoryID)
+                node.version = configuration.newestVersion
+                let member = try Member(
+                    node, configuration, founders: founders, promise: promise, in: directory, surroundings,
+                    metrics: metrics)
+                do {
+                    // A response to a leader contains the promise, so make it durable before the node responds.
+                    try directory.setIdentity(
+                        nodeID: node.id, address: node.address, promise: max(promise, configuration.promise))
+                    try member.begin()
+                } catch {
+                    member.end()
+                    throw error
+                }
+                return member
+            } catch {
+                throw DqliteNodeError(.engine, "cannot start the storage", error)
+            }
+        }
+    }
+
+    /// Closes all files of a node, even if the task is canceled.
+    private static func end(_ member: Member) async {
+        await withCheckedContinuation { continuation in
+            NIOThreadPool.singleton.submit { _ in
+                member.end()
+                continuation.resume()
+            }
+        }
+    }
+}

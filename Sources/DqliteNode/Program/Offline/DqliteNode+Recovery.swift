@@ -1,0 +1,110 @@
+import DqliteFiles
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+import Logging
+
+extension DqliteNode {
+    /// Creates a new cluster from the data of this node, which becomes its only member. Use this only if a majority of
+    /// the voters is permanently lost.
+    ///
+    /// Call this on the surviving node with the most complete log, before ``run()``. Entries that only other nodes have
+    /// are lost. All other nodes must join the new cluster with empty data directories, because their data belongs to
+    /// the old cluster.
+    ///
+    /// - Returns: This node, as a member of the new cluster.
+    /// - Throws: ``DqliteNodeError`` if the data directory is in use or does not belong to a cluster, or if the node
+    ///   was still receiving its data.
+    @discardableResult public func recover() async throws -> DqliteServer { try await self.recover(as: nil) }
+
+    /// Creates a new cluster of the given servers, which include this node, from the data of this node. Use this only
+    /// if a majority of the voters is permanently lost.
+    ///
+    /// Call this on the surviving node with the most complete log, before ``run()``. Entries that only other nodes have
+    /// are lost. Start each other server with its ID, and either with an empty data directory or with a copy of the
+    /// recovered one without the file `identity`. The cluster has a leader once a majority of its voters is running.
+    ///
+    /// - Throws: ``DqliteNodeError`` if the servers are invalid, if the data directory is in use or does not belong to
+    ///   a cluster, or if the node was still receiving its data.
+    public func recover(servers: [DqliteServer]) async throws {
+        try Self.check(servers)
+        _ = try await self.recover(as: servers)
+    }
+
+    /// - Parameter servers: The members of the new cluster, or `nil` for this node alone.
+    private func recover(as servers: [DqliteServer]?) async throws -> DqliteServer {
+        try self.checkNotRun()
+        return try await blocking { [configuration = self.configuration, logger = self.logger] in
+            let path = configuration.dataDirectory
+            let noNode = DqliteNodeError(.dataDirectory, "\(path) does not belong to a node")
+            // Check this first, because locking a missing directory creates it.
+            guard try Files.exists(path + (servers == nil ? "/identity" : "/log")) else { throw noNode }
+            let directory = try DataDirectory(path: path)
+            defer { directory.unlock() }
+            let old = try directory.identity()
+            guard let id = configuration.id ?? old?.nodeID else { throw noNode }
+            try directory.check(belongsTo: id)
+            let alone = old.flatMap { DqliteAddress($0.address) }.map { [DqliteServer(id: id, address: $0)] }
+            guard let members = servers ?? alone else { throw noNode }
+            guard let own = members.first(where: { $0.id == id }) else {
+                throw DqliteNodeError(.invalidConfiguration, "the servers do not include this node, \(id)")
+            }
+            try Format1Conversion(directory: directory).run(configuration.log, logger: logger)
+            let identity = try directory.setIdentity(
+                nodeID: id, address: own.address.description, promise: .microseconds(old?.promise ?? 0))
+            do {
+                let log = try Log(directory: directory.log, configuration: configuration.log)
+                defer { log.close() }
+                // Finish an installation that a crash has interrupted. Otherwise, the next start would either replace
+                // the new configuration with that of the snapshot, or consider the snapshot outdated.
+                try SnapshotInstallation.finish(in: directory, log: log)
+                // This changes only the log, and appends the new configuration as its last step. A crash therefore
+                // leaves either the old cluster or the new one.
+                try log.recover(identity, members: members)
+            } catch {
+                throw DqliteNodeError(.dataDirectory, "cannot recover the node", error)
+            }
+            return own
+        }
+    }
+}
+
+extension Log {
+    /// Appends the configuration of a new cluster.
+    fileprivate func recover(_ identity: NodeIdentity, members: [DqliteServer]) throws {
+        let status = self.status
+        guard status.lastIndex > .zero, let old = try self.start.configurations.last?.configuration else {
+            throw DqliteNodeError(.dataDirectory, "the data directory does not belong to a cluster")
+        }
+        let needed = status.checkpoints.neededIndex
+        guard needed <= status.lastIndex else {
+            throw DqliteNodeError(
+                .dataDirectory,
+                "this node was still receiving its data: its databases contain parts of transactions up to entry "
+                    + "\(needed), but its log ends at entry \(status.lastIndex); use the data of another node")
+        }
+        // The directories of other servers are unknown, so the first leader binds the voters to them. Nodes of
+        // version 2 cannot do that.
+        var new = Configuration(version: members.count == 1 ? old.version : .newest)
+        for member in members {
+            new.servers.append(
+                Configuration.Server(
+                    id: NodeID(member.id), address: member.address.description, role: member.role.server,
+                    directory: member.role == .voter ? .unbound : nil))
+        }
+        new = new.withAutomaticRoles
+        // The new cluster has the creation time of the old one. Otherwise, this node would stop when a former member
+        // contacts it: see ``Greeter/admit(_:_:)``.
+        let cluster = identity.cluster(with: old) ?? .new()
+        if members.count == 1 { new.servers[0].directory = DirectoryID(rawValue: identity.directoryID) }
+        // A repetition on a copy of the recovered directory keeps the ID. Every other recovery needs a new one, even if
+        // it has the same data and the same servers, because the earlier cluster may have stored other entries.
+        new.cluster = members.count > 1 && old.servers == new.servers ? cluster : cluster.recovered()
+        // Use a new term, because lost members may have different entries in the last one.
+        let term = Term(max(self.hardState.term, status.lastTerm).rawValue + 1)
+        try self.save(HardState(term: term))
+        try self.appendAndWait([
+            Entry(index: status.lastIndex.next, term: term, kind: .configuration, data: new.encoded())
+        ])
+    }
+}

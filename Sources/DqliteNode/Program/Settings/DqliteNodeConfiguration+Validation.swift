@@ -1,0 +1,79 @@
+import DqliteProtocol
+
+extension DqliteNodeConfiguration {
+    /// Returns the name of a setting for a message: its flag or variable, or its property if the program has set it.
+    func name(of setting: Setting) -> String {
+        if let spelling = self.spellings[setting.name], spelling.value == setting.show(NodeSettings(self)) {
+            return spelling.name
+        }
+        return setting.property ?? setting.variable
+    }
+
+    /// Throws a ``DqliteNodeError`` that names the first invalid setting.
+    func validate() throws(DqliteNodeError) {
+        _ = try self.address.tcpEndpoint(self.name(of: .address), ports: 0...65535)
+        _ = try self.advertisedAddress?.tcpEndpoint(self.name(of: .advertise))
+        guard !self.dataDirectory.isEmpty, !self.dataDirectory.utf8.contains(0) else {
+            throw Self.error("\(self.name(of: .dataDirectory)) must not be empty or contain NUL")
+        }
+        let settings = NodeSettings(self)
+        for setting in Setting.all {
+            guard let violation = setting.violation(settings) else { continue }
+            throw Self.error("\(self.name(of: setting)) is \(setting.show(settings) ?? ""), but must be \(violation)")
+        }
+        try self.validateSecurity()
+        try self.validateStart()
+    }
+
+    private func validateSecurity() throws(DqliteNodeError) {
+        for (setting, secret) in [(Setting.secret, self.secret), (.previousSecret, self.previousSecret)] {
+            guard let secret, secret.count < ClusterSecret.minimumSize else { continue }
+            throw Self.error(
+                "\(self.name(of: setting)) has \(secret.count) bytes, but needs at least \(ClusterSecret.minimumSize)")
+        }
+        if self.previousSecret != nil, self.secret == nil {
+            throw Self.error("\(self.name(of: .previousSecret)) needs \(self.name(of: .secret))")
+        }
+        if self.tls == nil, self.tlsMode != .require || self.permissionsFile != nil {
+            let setting: Setting = self.permissionsFile == nil ? .tlsMode : .permissions
+            throw Self.error("\(self.name(of: setting)) needs certificates; set \(self.name(of: .tlsCertificate))")
+        }
+        if self.permissionsFile != nil, !self.requiresTLS {
+            throw Self.error(
+                "clients without TLS have no names, so \(self.name(of: .permissions)) needs the mode require; remove "
+                    + self.name(of: .tlsMode))
+        }
+    }
+
+    private func validateStart() throws(DqliteNodeError) {
+        let own = self.advertisedAddress ?? self.address
+        let members = "the list of members (\(self.name(of: .members)))"
+        switch self.start {
+        case .members(let addresses):
+            guard addresses.contains(own) else {
+                throw Self.error("\(members) does not include the address of this node, \(own)")
+            }
+            guard Set(addresses).count == addresses.count else {
+                throw Self.error("\(members) contains an address twice")
+            }
+            for address in addresses { _ = try address.tcpEndpoint("an address in \(members)") }
+        case .membersNamed(let names, _):
+            for name in names { _ = try name.tcpEndpoint("a name in \(members)") }
+        case .join(let addresses, _):
+            let join = self.name(of: .join)
+            guard !addresses.isEmpty else { throw Self.error("\(join) needs at least one address to join") }
+            for address in addresses { _ = try address.tcpEndpoint("an address to join (\(join))") }
+            if let host = own.host, DqliteAddress.wildcards.contains(host),
+                // A node of format 1 could join with such an address, which works if all nodes share a machine.
+                (try? DataDirectory(reading: self.dataDirectory).identity())?.address != own.description
+            {
+                throw Self.error(
+                    "the other nodes cannot connect to \(own); set the address of this node "
+                        + "(\(self.name(of: .advertise)))")
+            }
+        case .automatic, .bootstrap, .wait: break
+        }
+    }
+
+    private static func error(_ message: String) -> DqliteNodeError { DqliteNodeError(.invalidConfiguration, message) }
+}

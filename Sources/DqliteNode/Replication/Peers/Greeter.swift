@@ -1,0 +1,340 @@
+import DqliteFraming
+import DqliteProtocol
+package import DqliteRaft
+import DqliteTransport
+package import Logging
+package import NIOCore
+import Synchronization
+
+/// Introduces this node to other nodes, and decides with which of them it exchanges messages.
+///
+/// A node without a cluster joins the first cluster whose members contact it. After that, it rejects nodes of other
+/// clusters. Until it has a configuration, it can still move to a cluster that was recovered from the first one.
+/// A node in repair is not new: it reports no list of members, and joins no unrelated cluster (rule 45).
+package final class Greeter: Sendable {
+    /// The identity of this node, and its settings for greetings.
+    package struct Node: Sendable {
+        var id: UInt64
+        var address: String
+        var directory: DirectoryID
+        /// The secret of the cluster, or `nil` if none is configured.
+        var secret: ClusterSecret?
+        /// Whether the node needs a secret, because other machines can reach it.
+        var needsSecret = false
+        /// Whether all connections use TLS. Without a secret, only the certificate of a node then admits another one.
+        var requiresTLS = false
+        /// The checksum of the node's first list of members, or zero if it has none: see `Founders`.
+        var listChecksum: UInt64 = 0
+        /// The newest version that the node supports.
+        var version = ClusterVersion.newest
+        /// Whether the node has set its old files aside, and has started without a cluster.
+        var isRepairing = false
+        /// The cluster to which these files belong, or `nil` if it is not known.
+        var formerCluster: ClusterID?
+
+        /// Returns `false` if the node's old files belong neither to a cluster, nor to one from which it was recovered.
+        func mayJoin(_ cluster: ClusterID) -> Bool {
+            self.formerCluster.map { cluster == $0 || cluster.isRecovered(from: $0) } ?? true
+        }
+
+        package init(
+            id: UInt64, address: String, directory: DirectoryID, secret: [UInt8]? = nil, needsSecret: Bool = false,
+            listChecksum: UInt64 = 0
+        ) {
+            self.id = id
+            self.address = address
+            self.directory = directory
+            self.secret = secret.map { ClusterSecret($0) }
+            self.needsSecret = needsSecret
+            self.listChecksum = listChecksum
+        }
+    }
+
+    private struct State {
+        var cluster: ClusterID?
+        /// Whether this node has a configuration. While the node catches up, the configuration can belong to an earlier
+        /// cluster.
+        var isConfigured = false
+        /// Whether this node is the only member of its cluster.
+        var isAlone = false
+        /// The version in the newest configuration.
+        var version = ClusterVersion.oldest
+        /// The checksum of the node's current list of members, or zero if it has none.
+        var listChecksum: UInt64
+        /// When the last error about each address was logged.
+        var logged: [String: ContinuousClock.Instant] = [:]
+    }
+
+    let node: Node
+    private let keys: PeerKeys?
+    private let logger: Logger
+    /// Called with the reason when this node must stop, because its cluster conflicts with that of another node.
+    private let failed: @Sendable (String) -> Void
+    /// Durably records the cluster that this node joins.
+    private let join: @Sendable (ClusterID) throws -> Void
+    private let state: Mutex<State>
+
+    private static let timeout = TimeAmount.seconds(2)
+    /// The minimum time between two logged errors about the same address.
+    private static let logInterval = Duration.seconds(60)
+    private static let maximumLogged = 256
+
+    /// - Parameter cluster: The cluster of this node if it already has a configuration. Otherwise, `nil`.
+    package init(
+        _ node: Node, cluster: ClusterID? = nil, logger: Logger,
+        failed: @escaping @Sendable (String) -> Void = { _ in },
+        join: @escaping @Sendable (ClusterID) throws -> Void = { _ in }
+    ) {
+        self.node = node
+        self.keys = node.secret.map { PeerKeys($0) }
+        self.logger = logger
+        self.failed = failed
+        self.join = join
+        self.state = Mutex(State(cluster: cluster, isConfigured: cluster != nil, listChecksum: node.listChecksum))
+    }
+
+    /// The cluster of this node, or `nil` if it does not belong to one yet.
+    package var cluster: ClusterID? { self.state.withLock { $0.cluster } }
+
+    /// The cluster of this node, or `nil` if the node has no configuration yet.
+    var configuredCluster: ClusterID? { self.state.withLock { $0.isConfigured ? $0.cluster : nil } }
+
+    /// Records the newest configuration of the node's cluster.
+    ///
+    /// If the node already has a cluster, the configuration does not change it, because a new member of a recovered
+    /// cluster also receives configurations of the earlier cluster with the log.
+    package func update(_ configuration: Configuration) {
+        guard let cluster = configuration.cluster else { return }
+        self.state.withLock { state in
+            if state.cluster == nil { state.cluster = cluster }
+            state.isConfigured = true
+            state.version = configuration.version
+            state.isAlone = configuration.servers.map(\.id.rawValue) == [self.node.id]
+        }
+    }
+
+    /// Sets the checksum of the node's current list of members.
+    func setList(checksum: UInt64) { self.state.withLock { $0.listChecksum = checksum } }
+
+    /// Assigns this node to a new cluster.
+    ///
+    /// - Returns: `false` if the node already belongs to a cluster.
+    func found(_ cluster: ClusterID) -> Bool {
+        self.state.withLock { state in
+            guard state.cluster == nil else { return false }
+            state.cluster = cluster
+            return true
+        }
+    }
+
+    /// Returns the greeting for a new connection.
+    ///
+    /// - Parameter id: The ID of the node that this node expects to reach, or zero to only exchange greetings.
+    func greeting(_ side: Greeting.Side, expecting id: UInt64 = 0) throws -> Greeting {
+        var random = SystemRandomNumberGenerator()
+        var hello = PeerHello()
+        hello.serverID = self.node.id
+        hello.expectedID = id
+        // Only members of the cluster need to know that this node is joining it.
+        hello.cluster = side == .connecting && id != 0 ? self.cluster : self.configuredCluster
+        hello.directoryID = self.node.directory.rawValue
+        // A node without data of its cluster is no reason for a recovered one to stop.
+        let isJoining = hello.cluster != self.configuredCluster
+        hello.listChecksum = self.node.isRepairing || isJoining ? 0 : self.state.withLock { $0.listChecksum }
+        hello.nonce = (0..<Greeting.nonceSize).map { _ in UInt8.random(in: 0...255, using: &random) }
+        hello.address = self.node.address
+        hello.newestVersion = UInt64(self.node.version.rawValue)
+        hello.clusterVersion = UInt64(self.state.withLock { $0.version.rawValue })
+        return try Greeting(side, hello, keys: self.keys)
+    }
+
+    /// Admits a node that has proved that it knows the secret, or throws the reason for rejecting it. If this node has
+    /// no cluster yet, it joins the cluster of a member that contacts it.
+    ///
+    /// - Parameter isCertified: Whether the other side of an accepted connection has the certificate of a node.
+    func admit(_ other: PeerHello, _ side: Greeting.Side, isCertified: Bool = false) throws(PeerError) {
+        if other.serverID == self.node.id {
+            let isItself = other.directoryID == self.node.directory.rawValue && other.address == self.node.address
+            throw isItself ? .itself : .sameID(other.serverID)
+        }
+        if self.node.secret == nil {
+            if self.node.needsSecret { throw .noSecret }
+            // The connecting side has verified the certificate of the accepting one during the handshake.
+            if self.node.requiresTLS, side == .accepting, !isCertified { throw .noNodeCertificate }
+        }
+        try self.checkVersions(with: other)
+        guard let theirs = other.cluster else {
+            if side == .accepting, other.expectedID != 0 { throw .noCluster }
+            return
+        }
+        guard self.cluster != nil || self.node.mayJoin(theirs) else { throw .notFormerCluster(theirs) }
+        // The other node may expect another node, which had this node's address before.
+        let expectsThisNode = side == .accepting && other.expectedID == self.node.id
+        let (own, isAlone, isConfigured, listChecksum) = self.state.withLock { state in
+            let mayJoin = state.cluster.map { !state.isConfigured && theirs.isRecovered(from: $0) } ?? true
+            if mayJoin, expectsThisNode {
+                do {
+                    // This blocks the event loop, but only when the node joins a cluster. Until then, the node serves
+                    // no clients.
+                    try self.join(theirs)
+                    state.cluster = theirs
+                } catch {
+                    self.failed("\(error)")
+                }
+            }
+            return (state.cluster ?? theirs, state.isAlone, state.isConfigured, state.listChecksum)
+        }
+        guard theirs != own else { return }
+        if !isConfigured, theirs.isRecovered(from: own) { throw .recovered }
+        if expectsThisNode, isAlone, theirs.created < own.created {
+            self.failed(
+                "node \(other.serverID) at \(other.address) belongs to an older cluster, of which this node was a "
+                    + "member before it lost its data and created another cluster; to return to the older one, move "
+                    + "the data directory away, and start the node with --join \(other.address)")
+        }
+        if side == .accepting, isAlone, other.listChecksum != 0, other.listChecksum == listChecksum {
+            // Stop this node too. The other node stops for the same reason, possibly before this node can contact it.
+            self.failed(Self.conflict(other.address, self.node.address))
+        }
+        throw .otherCluster(theirs, own: own)
+    }
+
+    /// Returns the error for two nodes in the list that belong to different clusters.
+    static func conflict(_ one: String, _ other: String) -> String {
+        "the nodes at \(one) and \(other) belong to different clusters, possibly because each of them ran alone "
+            + "before; keep the data directory of the node whose data you need, move those of the other nodes away, "
+            + "and restart all nodes"
+    }
+
+    /// Throws if one of the nodes does not support the version of the cluster in which both are, or that one of them
+    /// is joining.
+    private func checkVersions(with other: PeerHello) throws(PeerError) {
+        let (cluster, required) = self.state.withLock { ($0.cluster, $0.version) }
+        guard cluster == nil || other.cluster == nil || cluster == other.cluster else { return }
+        if other.supported < required { throw .olderNode(supported: other.supported, required: required) }
+        if self.node.version < other.required {
+            throw .newerCluster(supported: self.node.version, required: other.required)
+        }
+    }
+
+    /// Exchanges greetings on a new connection, and admits the other node. Call this on the connection's event loop.
+    ///
+    /// - Returns: The connection. If the expected node does not respond or is rejected, the future fails and the
+    ///   connection is closed.
+    package func greet(_ channel: any Channel, expecting id: UInt64) -> EventLoopFuture<any Channel> {
+        self.introduce(to: channel, expecting: id).flatMapThrowing { other in
+            do {
+                guard other.serverID == id else { throw PeerError.reached(other.serverID) }
+                try self.admit(other, .connecting)
+                return channel
+            } catch {
+                // If another node responds, log nothing, because the caller may know another address of the expected
+                // node.
+                if case PeerError.reached = error {} else { self.log(error, about: other.address) }
+                channel.close(promise: nil)
+                throw error
+            }
+        }
+    }
+
+    /// Exchanges greetings without admitting the other node.
+    func introduce(to channel: any Channel, expecting id: UInt64 = 0) -> EventLoopFuture<PeerHello> {
+        let promise = channel.eventLoop.makePromise(of: PeerHello.self)
+        do {
+            let handler = GreetingHandler(try self.greeting(.connecting, expecting: id), promise)
+            try channel.pipeline.syncOperations.addHandler(handler)
+        } catch {
+            promise.fail(error)
+        }
+        let timeout = channel.eventLoop.scheduleTask(in: Self.timeout) { promise.fail(PeerClientError.timeout) }
+        promise.futureResult.whenComplete { result in
+            timeout.cancel()
+            guard case .failure(let error) = result else { return }
+            if error is PeerError || error is TLSFailure {
+                self.log(error, about: "\(channel.remoteAddress?.description ?? "")")
+            }
+            channel.close(promise: nil)
+        }
+        return promise.futureResult
+    }
+
+    /// Logs an error that an operator must fix, usually at most once per minute for each address.
+    func log(_ error: any Error, about address: String) {
+        // These errors require no action from an operator.
+        if let error = error as? PeerError, error == .itself || error == .recovered { return }
+        if (error as? TLSFailure)?.isInconclusive == true { return }
+        let now = ContinuousClock.now
+        let isDue = self.state.withLock { state in
+            if let last = state.logged[address], now - last < Self.logInterval { return false }
+            if state.logged.count >= Self.maximumLogged { state.logged = [:] }
+            state.logged[address] = now
+            return true
+        }
+        guard isDue else { return }
+        self.logger.error(
+            error is TLSFailure ? "Cannot use TLS with another node" : "Rejected another node",
+            metadata: ["server.address": "\(address)", "error": "\(error)"])
+    }
+}
+
+/// Performs the greeting on a connection that this node has opened, and then removes itself.
+final class GreetingHandler: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    /// The response of a node that requires TLS to a greeting in plain text: the alert "protocol version".
+    static let tlsAlert: [UInt8] = [0x15, 3, 3, 0, 2, 2, 70]
+
+    private var greeting: Greeting
+    private let promise: EventLoopPromise<PeerHello>
+    private var received = ByteBuffer()
+    private var hasStarted = false
+
+    init(_ greeting: Greeting, _ promise: EventLoopPromise<PeerHello>) {
+        self.greeting = greeting
+        self.promise = promise
+    }
+
+    func handlerAdded(context: ChannelHandlerContext) { if context.channel.isActive { self.start(context) } }
+
+    func channelActive(context: ChannelHandlerContext) {
+        self.start(context)
+        context.fireChannelActive()
+    }
+
+    /// Sends the greeting once. Both `handlerAdded` and `channelActive` can call this for the same connection.
+    private func start(_ context: ChannelHandlerContext) {
+        guard !self.hasStarted else { return }
+        self.hasStarted = true
+        var bytes = context.channel.allocator.buffer(capacity: 256)
+        bytes.writeInteger(Preface.raft, endianness: .little)
+        bytes.writeImmutableBuffer(self.greeting.hello)
+        context.writeAndFlush(self.wrapOutboundOut(bytes), promise: nil)
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        self.received.receive(self.unwrapInboundIn(data))
+        do {
+            if self.received.readableBytesView.starts(with: Self.tlsAlert) { throw TLSFailure.required }
+            var reply = context.channel.allocator.buffer(capacity: 64)
+            let isDone = try self.greeting.receive(&self.received, reply: &reply)
+            if reply.readableBytes > 0 { context.writeAndFlush(self.wrapOutboundOut(reply), promise: nil) }
+            guard isDone, let other = self.greeting.other else { return }
+            // The caller adds another handler for the bytes that follow.
+            context.pipeline.syncOperations.removeHandler(self, promise: nil)
+            self.promise.succeed(other)
+        } catch {
+            self.promise.fail(error)
+        }
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        self.promise.fail(PeerClientError.closed)
+        context.fireChannelInactive()
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        self.promise.fail(error)
+        context.close(promise: nil)
+    }
+}

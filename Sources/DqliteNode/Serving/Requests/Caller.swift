@@ -1,0 +1,108 @@
+package import DqliteEngine
+package import DqliteProtocol
+import DqliteRaft
+package import NIOCore
+import Synchronization
+
+/// A client of the node, on a socket or in the same process. It reaches the node only through this value, and through
+/// the sessions that it opens here.
+package struct Caller: Sendable {
+    let node: NodeState
+    var encoding = WireEncoding.protobuf
+    /// The connection whose sessions get one share of the engine's threads together, or `nil` if each has its own.
+    var connection: ObjectIdentifier?
+    /// The name in the client's certificate if the node's permissions apply to it. Otherwise, it may do everything.
+    var client: String?
+    var identity = SessionClient()
+    /// Continues requests that had to wait for the cluster.
+    package let eventLoop: any EventLoop
+
+    /// The address at which other nodes and clients reach this node.
+    package var address: String { self.node.address }
+    /// The index of the last entry that this node has applied.
+    package var appliedIndex: UInt64 { self.node.cluster.appliedIndex.rawValue }
+
+    /// Throws an error if the caller has to send a request to the leader instead.
+    func admit(_ context: RequestContext) throws(EngineError) {
+        guard context.staleness != nil || self.node.isLeader else { throw .notLeader }
+    }
+
+    package func openSession(database: String, isStateless: Bool) throws(EngineError) -> ClientSession {
+        try self.authorize(.open(OpenRequest(name: database)))
+        let storage = try self.node.storage.openSession(
+            database: database, encoding: self.encoding, isStateless: isStateless, connection: self.connection)
+        storage.identify(as: self.identity)
+        return ClientSession(storage, database: database, caller: self, isStateless: isStateless)
+    }
+
+    /// Returns the response to a request that has failed before it has reached a session.
+    func response(for error: EngineError, _ context: RequestContext = RequestContext()) -> LocalResponse {
+        guard let name = error.missingDatabase else { return .now(error.response) }
+        return self.node.whenCurrent(for: context) { respond throws(EngineError) in
+            guard try self.node.storage.databaseNames().contains(where: { $0.hasSameBytes(as: name) }) else {
+                throw error
+            }
+            // With this code, clients repeat the request.
+            throw .rejected(FailureCode.notLeader, "not leader: the database has only now arrived; try again")
+        }
+    }
+
+    /// Passes on an error with which a session could not be opened. May call `completion` before returning.
+    package func respond(
+        with error: EngineError, to header: RequestHeader, completion: @escaping @Sendable (Response.AnyBody) -> Void
+    ) {
+        self.deliver(self.response(for: error, RequestContext(header, timeout: nil)), to: completion)
+    }
+
+    /// Returns the response to the OpenRequest in the protobuf encoding.
+    func opened() -> DatabaseResponse {
+        var response = DatabaseResponse(
+            features: [
+                .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
+            ])
+        let configuration = self.node.cluster.view.configuration
+        guard configuration.version >= .receipts, let number = self.node.storage.beginWriteSession() else {
+            return response
+        }
+        (response.exactlyOnceSession, response.clusterNumber) = (number, configuration.cluster?.number ?? 0)
+        return response
+    }
+
+    /// Returns the response to a request that needs no session.
+    func response(to request: Request.AnyBody) -> LocalResponse {
+        do { try self.authorize(request) } catch { return .now(error.response) }
+        if case .cluster(let cluster) = request {
+            if let problem = cluster.contradiction { return .now(EngineError.malformed(problem).response) }
+            if let operation = cluster.operations.first {
+                return self.response(to: operation).map { [node] in $0.forClusterRequest(node.servers) }
+            }
+        }
+        switch request {
+        case .listSessions: return self.listSessions()
+        case .endSession(let end): return self.endSession(end.number)
+        case .deleteDatabase(let delete): return self.deleteDatabase(delete.name)
+        default: return self.node.response(to: request).map { self.restricted($0) }
+        }
+    }
+
+    /// Responds to a request that needs no session with a single message. May call `completion` before returning.
+    package func respond(to request: Request.AnyBody, completion: @escaping @Sendable (Response.AnyBody) -> Void) {
+        self.deliver(self.response(to: request), to: completion)
+    }
+
+    private func deliver(_ response: LocalResponse, to completion: @escaping @Sendable (Response.AnyBody) -> Void) {
+        switch response {
+        case .now(let response): completion(response)
+        case .later(let begin): begin(completion)
+        case .dump(let name):
+            self.node.dumpIntoMemory(database: name, for: RequestContext()) {
+                completion($0.map(Response.AnyBody.files).response)
+            }
+        }
+    }
+
+    /// Records a request in the metrics of the node.
+    package func finished(_ kind: AnyRequestKind?, since start: NIODeadline, failed: Bool) {
+        self.node.metrics.requestFinished(kind, since: start, failed: failed)
+    }
+}
