@@ -156,6 +156,8 @@
                 try Files.replace(
                     target, with: Array(text.utf8), through: temporary, permissions: isSecret ? 0o600 : 0o644)
             } catch {
+                // Some shared folders cannot sync their names.
+                if error.operation == .sync, error.file != temporary { return }
                 throw CertificateRefusal("cannot write \(target): \(error.reason)")
             }
         }

@@ -48,6 +48,9 @@ package struct FileError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Whether the disk is full or the user's quota is exhausted.
     package var isDiskFull: Bool { self.code == ENOSPC || self.code == EDQUOT }
 
+    /// Whether the file exists, but has no content that this process can read.
+    package var isUnreadable: Bool { [EACCES, EIO, EISDIR, ESPIPE].contains(self.code) }
+
     /// Whether the file itself is at fault, rather than a lack of space, memory, or file descriptors.
     package var isDamage: Bool {
         switch self.operation {

@@ -19,7 +19,7 @@ package struct DatabaseFile: Sendable {
             self.header.replaceSubrange(start.indices, with: start)
             self.size = try FileStatus(of: file).size
         } catch {
-            if error.isDamage { throw self.damage("cannot be read: \(error.reason)") }
+            if error.isUnreadable { throw self.damage("cannot be read: \(error.reason)") }
             throw EngineError(code: FailureCode.cannotOpen, message: "cannot read \(path): \(error.reason)")
         }
     }

@@ -153,9 +153,7 @@ public final class DqliteNode: Service {
     /// - Returns: The damage because of which the node must replace its data, or `nil` if the service has ended.
     private func serve(
         in directory: DataDirectory, at place: inout Place, _ founders: Founders?, _ storage: (any DqliteBackupStorage)?
-    ) async throws
-        -> Damage?
-    {
+    ) async throws -> Damage? {
         let socketAddress = place.address
         let id = try await self.replacement.chooseID(in: directory, last: place.id, founders)
         try await blocking { try directory.check(belongsTo: id) }
@@ -311,9 +309,7 @@ public final class DqliteNode: Service {
     /// - Parameter node: The identity of this node, without the ID of its data directory.
     private func startMember(
         _ node: Greeter.Node, in directory: DataDirectory, _ founders: Founders?, metrics: NodeMetrics
-    )
-        async throws -> Member
-    {
+    ) async throws -> Member {
         let logger = self.logger
         let surroundings = Member.Surroundings(
             watchers: self.watchers, schedule: self.schedule, definitions: self.loadedDefinitions,

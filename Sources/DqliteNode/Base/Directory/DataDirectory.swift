@@ -98,7 +98,7 @@ package final class DataDirectory: Sendable {
         let bytes: [UInt8]?
         do { bytes = try OpenFile.existing(self.identityPath)?.bytes(0..<4096) } catch {
             let problem = "\(self.identityPath) cannot be read: \(error.reason)"
-            throw error.isDamage ? .damage(.dataDirectory, problem) : DqliteNodeError(.dataDirectory, problem)
+            throw error.isUnreadable ? .damage(.dataDirectory, problem) : DqliteNodeError(.dataDirectory, problem)
         }
         if let bytes, FileFormat.newer(in: bytes) != nil {
             throw .newer(.dataDirectory, "\(self.identityPath) was written by a newer version")

@@ -42,7 +42,8 @@ struct CopyTransfers: Sendable {
         settings.maximumDatabases = 1
         let request = ByteBuffer(bytes: try FetchDatabase(name: key.name).dqliteBytes())
         do {
-            let channel = try await self.member.connect(to: node).get()
+            guard let connection = try? self.member.connect(to: node) else { throw ChannelError.operationUnsupported }
+            let channel = try await connection.get()
             let received = channel.eventLoop.flatSubmit { self.member.greeter.greet(channel, expecting: node.rawValue) }
                 .flatMap { [settings] channel in
                     let promise = channel.eventLoop.makePromise(of: SnapshotInstallation.self)
@@ -59,7 +60,7 @@ struct CopyTransfers: Sendable {
             } onCancel: {
                 channel.close(promise: nil)
             }
-        } catch let error as SnapshotError where error.code != .cancelled {
+        } catch let error as SnapshotError {
             throw error.code == .rejected ? DatabaseRepair.NoUsableCopy(reason: error.message) : error
         } catch {
             throw SnapshotError(.connection, "cannot connect: \(error)")

@@ -36,7 +36,7 @@ extension DataDirectory {
         // Even the data directory may have been removed.
         for path in [self.path, self.moving] { try Files.ensureDirectory(path) }
         if damage.isDifference {
-            _ = try OpenFile(self.moving + Self.keep, .create)
+            _ = try OpenFile(self.moving + Self.keep, [.create, .noLink])
             try Files.syncDirectory(self.moving)
         }
         try Files.syncDirectory(self.path)
@@ -69,7 +69,7 @@ extension DataDirectory {
     func keepOldFile(of key: DatabaseKey) throws(FileError) -> String? {
         let path = "\(self.damaged)/databases/\(key)"
         guard try Files.exists(path) else { return nil }
-        _ = try OpenFile(self.damaged + Self.keep, .create)
+        _ = try OpenFile(self.damaged + Self.keep, [.create, .noLink])
         try Files.syncDirectory(self.damaged)
         return path
     }
