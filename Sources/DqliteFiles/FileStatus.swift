@@ -6,7 +6,7 @@
     import Darwin
 #endif
 
-/// What the file system knows about a file.
+/// The kind, the size, and the identity of a file.
 package struct FileStatus: Sendable {
     package enum Kind: Sendable { case regular, directory, symbolicLink, pipe, other }
 

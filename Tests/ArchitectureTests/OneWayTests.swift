@@ -61,8 +61,9 @@ import Testing
             folders: ["Sources", "Generator/QueryGeneration"], replacement: "SQLTokens"),
         Ban(
             pattern:
-                #"(?<![\w.]|func )(f(data)?sync|p(read|write)v?|flock|(rename|unlink|open)at|rename|unlink|(open|mk|rm)dir"#
-                + #"|mkstemps?|ftruncate|[fl]?stat(vfs)?|realpath|access|f?chmod|fopen)\(|\bO_(RD|WR)|F_FULLFSYNC"#,
+                #"(?<![\w.]|func )(f(data)?sync|p(read|write)v?|flock|(rename|unlink|open)at|rename|unlink"#
+                + #"|(open|mk|rm)dir|mkstemps?|ftruncate|[fl]?stat(vfs)?|realpath|access|f?chmod|fopen)"#
+                + #"\(|\bO_(RD|WR)|F_FULLFSYNC"#,
             example: "fsync(descriptor)", folders: ["Sources"],
             allowed: ["DiskSpace.swift", "Files.swift", "FileStatus.swift", "OpenFile.swift"],
             replacement: "DqliteFiles"),

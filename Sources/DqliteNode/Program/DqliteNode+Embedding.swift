@@ -3,7 +3,7 @@ package import DqliteMembership
 package import NIOCore
 import Synchronization
 
-/// What a database in the same process needs from its node.
+/// The parts of a node that a database in the same process needs.
 extension DqliteNode {
     /// Returns a caller in the same process, or `nil` if the node is not running.
     package func makeCaller(on eventLoop: any EventLoop) -> Caller? {

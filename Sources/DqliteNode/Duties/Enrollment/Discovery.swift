@@ -14,7 +14,8 @@ import NIOCore
 ///
 /// DNS can return different addresses to different nodes while they start. Two nodes whose lists differ must not form
 /// two clusters (rule 39). Therefore, a node does not report a new list until it has stayed the same for
-/// ``DiscoverySettings/settlingTime``, and it forms a cluster only with lists that it received in the last half of that time.
+/// ``DiscoverySettings/settlingTime``, and it forms a cluster only with lists that it received in the last half
+/// of that time.
 struct Discovery: Sendable {
     private let names: [DqliteAddress]
     /// The number of nodes.

@@ -11,7 +11,7 @@ protocol Administration: Sendable {
     /// The tasks in which the methods run.
     var tasks: TaskOwner { get }
     var uploads: Uploads { get }
-    /// What the node knows about its former cluster, or `nil` if it is not removed.
+    /// The former cluster of the node, or `nil` if it is not removed.
     var removal: Removal? { get }
 
     func change(_ change: ClusterChange) async throws(EngineError)
