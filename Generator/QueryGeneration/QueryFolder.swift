@@ -7,10 +7,10 @@
 #endif
 
 /// A folder with the folders `Migrations` and `Queries`, and optionally `queries.conf`.
-public struct QueryFolder: Sendable {
+package struct QueryFolder: Sendable {
     /// A file operation that failed.
-    public struct FileError: Error, CustomStringConvertible {
-        public var description: String
+    package struct FileError: Error, CustomStringConvertible {
+        package var description: String
 
         init(_ action: String, _ path: String) {
             self.description = "cannot \(action) \(path): \(String(cString: strerror(errno)))"
@@ -21,12 +21,12 @@ public struct QueryFolder: Sendable {
 
     private let path: String
 
-    public init(_ path: String) { self.path = path.hasSuffix("/") ? String(path.dropLast()) : path }
+    package init(_ path: String) { self.path = path.hasSuffix("/") ? String(path.dropLast()) : path }
 
     /// Generates code from the files.
     ///
     /// - Throws: ``FileError`` if a file cannot be read, or if the folder has no SQL files.
-    public func generate() throws(FileError) -> QueryGeneration {
+    package func generate() throws(FileError) -> QueryGeneration {
         let listing = try self.listing()
         guard !listing.migrations.isEmpty || !listing.queries.isEmpty else {
             throw FileError(
@@ -47,7 +47,7 @@ public struct QueryFolder: Sendable {
 
     /// Writes the generated files that have changed, and removes files whose source no longer exists. An unchanged file
     /// keeps its modification time, so that the build does not compile it again.
-    public static func write(_ files: [QueryGeneration.File], to folder: String) throws(FileError) {
+    package static func write(_ files: [QueryGeneration.File], to folder: String) throws(FileError) {
         self.createFolder(folder)
         for path in try self.staleFiles(files, in: folder) {
             if let file = files.first(where: { "\(folder)/\($0.name)" == path }) {
@@ -59,7 +59,7 @@ public struct QueryFolder: Sendable {
     }
 
     /// Returns the paths of the generated files that are missing, have different content, or have no source.
-    public static func staleFiles(_ files: [QueryGeneration.File], in folder: String) throws(FileError) -> [String] {
+    package static func staleFiles(_ files: [QueryGeneration.File], in folder: String) throws(FileError) -> [String] {
         let names = try self.names(in: folder).filter { $0.hasSuffix(QueryGeneration.outputName("")) }
         var stale = names.filter { name in !files.contains { $0.name == name } }
         for file in files {
@@ -73,7 +73,7 @@ public struct QueryFolder: Sendable {
     }
 
     /// Creates an empty migration with the next number, in the layout of the last one, and returns its path.
-    public func createMigration(_ name: String) throws(FileError) -> String {
+    package func createMigration(_ name: String) throws(FileError) -> String {
         let name = name.hasSuffix(".sql") ? String(name.dropLast(4)) : name
         guard !name.isEmpty else { throw FileError("the name of the migration is empty") }
         guard !name.contains("/") else { throw FileError("the name of a migration cannot contain a slash") }

@@ -1,28 +1,28 @@
 /// Generates Swift code from the SQL files of a module.
-public struct QueryGeneration: Sendable {
+package struct QueryGeneration: Sendable {
     /// A generated file.
-    public struct File: Hashable, Sendable {
-        public var name: String
-        public var text: String
+    package struct File: Hashable, Sendable {
+        package var name: String
+        package var text: String
     }
 
     /// The generated files. This is empty if there are errors.
-    public private(set) var files: [File] = []
+    package private(set) var files: [File] = []
     /// The errors and warnings, in the order in which they were found.
-    public var diagnostics: [Diagnostic] { self.log.list }
-    public var hasErrors: Bool { self.log.hasErrors }
+    package var diagnostics: [Diagnostic] { self.log.list }
+    package var hasErrors: Bool { self.log.hasErrors }
     private var log = Diagnostics()
     /// The migrations in the generated code.
     private(set) var migrations: [MigrationRunner.Migration] = []
 
     /// Returns the name of the file that is generated from a query file or from the migrations.
-    public static func outputName(_ source: String) -> String { source + ".sql.swift" }
+    package static func outputName(_ source: String) -> String { source + ".sql.swift" }
 
     /// - Parameters:
     ///   - migrations: The files that create the schema, in any order.
     ///   - queries: The files with named statements.
     ///   - configuration: The file `queries.conf`, if there is one.
-    public init(migrations: [SourceFile], queries: [SourceFile], configuration: SourceFile? = nil) {
+    package init(migrations: [SourceFile], queries: [SourceFile], configuration: SourceFile? = nil) {
         self.init(
             migrations: migrations, journal: nil, queries: queries, configuration: configuration, log: Diagnostics())
     }

@@ -154,10 +154,9 @@
             let (target, temporary) = ("\(self.path)/\(file)", "\(self.path)/.\(file).\(UInt32.random(in: 0 ... .max))")
             do {
                 try Files.replace(
-                    target, with: Array(text.utf8), through: temporary, permissions: isSecret ? 0o600 : 0o644)
+                    target, with: Array(text.utf8), through: temporary, permissions: isSecret ? 0o600 : 0o644,
+                    syncsName: false)
             } catch {
-                // Some shared folders cannot sync their names.
-                if error.operation == .sync, error.file != temporary { return }
                 throw CertificateRefusal("cannot write \(target): \(error.reason)")
             }
         }

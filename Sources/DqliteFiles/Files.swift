@@ -79,7 +79,10 @@ package enum Files {
         return true
     }
 
-    package static func syncDirectory(_ path: String) throws(FileError) { try OpenFile(path, .directory).sync() }
+    /// Makes the names in a directory durable. Every error is one of the sync, so none says that a file is damaged.
+    package static func syncDirectory(_ path: String) throws(FileError) {
+        do { try OpenFile(path, .directory).sync() } catch { throw FileError(.sync, file: path, code: error.code) }
+    }
 
     /// Returns the names in a directory, in any order.
     package static func names(in path: String) throws(FileError) -> [String] {
@@ -171,13 +174,16 @@ package enum Files {
 
     /// Durably replaces or creates a file, so that a crash leaves either the old content or the new one.
     ///
-    /// - Parameter temporary: The path of the new file until it is complete. Nothing else may use that path.
+    /// - Parameters:
+    ///   - temporary: The path of the new file until it is complete. Nothing else may use that path.
+    ///   - syncsName: Whether to sync the directory, which some cannot be. Otherwise, the old file can come back.
     package static func replace(
-        _ path: String, with bytes: [UInt8], through temporary: String? = nil, permissions: Int = 0o600
+        _ path: String, with bytes: [UInt8], through temporary: String? = nil, permissions: Int = 0o600,
+        syncsName: Bool = true
     ) throws(FileError) {
         let temporary = temporary ?? path + ".new"
         // Without a free descriptor, fail before the file is replaced.
-        let directory = try OpenFile(self.parent(of: path), .directory)
+        let directory = syncsName ? try OpenFile(self.parent(of: path), .directory) : nil
         try self.remove(temporary)
         do {
             try self.create(temporary, with: bytes, permissions: permissions)
@@ -186,7 +192,7 @@ package enum Files {
             try? self.remove(temporary)
             throw error
         }
-        try directory.sync()
+        try directory?.sync()
     }
 }
 

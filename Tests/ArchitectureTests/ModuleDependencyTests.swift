@@ -82,7 +82,8 @@ import Testing
     /// A public declaration is a promise. A product exposes the modules that it imports in public.
     @Test func onlyProductsAndWhatTheyExposeArePublic() throws {
         func code(of module: String) throws -> [Substring] {
-            try Repository.swiftFiles(under: "Sources/\(module)").flatMap {
+            try Repository.swiftFiles(under: (module == "QueryGeneration" ? "Generator/" : "Sources/") + module).flatMap
+            {
                 try Repository.code(of: $0).split(separator: "\n").filter { $0.contains("public") }
             }
         }
@@ -94,9 +95,9 @@ import Testing
             where exposed.insert(String(match.1)).inserted { unread.insert(String(match.1)) }
         }
         #expect(exposed.contains("DqliteWire") && !exposed.contains("DqliteEngine"))
-        for module in Set(Self.allowed.keys).subtracting(exposed) {
+        for module in Set(Self.allowed.keys).subtracting(exposed) + ["QueryGeneration"] {
             // Code that other modules inline needs public imports.
-            let lines = try code(of: module).filter { $0.contains(/^[^"]*\bpublic (?!import)/) }
+            let lines = try code(of: module).filter { $0.contains(/^\s*(@\w+ |[a-z]+ )*public (?!import)/) }
             #expect(lines.isEmpty, "\(module) is no product, so make these declarations package")
         }
     }

@@ -84,6 +84,15 @@ import Testing
         }
     }
 
+    @Test func replacementWithoutDurableNameNeedsNoListing() throws {
+        try self.withTemporaryDirectory { folder in
+            try #require(chmod(folder, 0o300) == 0)
+            defer { chmod(folder, 0o700) }
+            try Files.replace(folder + "/file", with: [1], syncsName: false)
+            #expect(try self.content(of: folder + "/file") == [1])
+        }
+    }
+
     @Test func locksExcludeEachOtherInOneProcess() throws {
         try self.withTemporaryDirectory { folder in
             let (one, other) = (try OpenFile(folder + "/lock", .create), try OpenFile(folder + "/lock"))

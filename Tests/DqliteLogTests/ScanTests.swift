@@ -128,6 +128,21 @@ import Testing
         }
     }
 
+    /// A node gives up its data for damage, so the place of the archive must never count as that.
+    @Test(arguments: [0o300, 0o500, 0o000] as [mode_t]) func closedParentOfArchiveIsNoDamage(mode: mode_t) throws {
+        try LogTests.withDirectory { path in
+            try Self.filledLog(in: path + "/log").close()
+            try #require(mkdir(path + "/closed", mode) == 0)
+            defer { chmod(path + "/closed", 0o700) }
+            let result = Result { () throws(LogError) in
+                try Log(directory: path + "/log", archive: path + "/closed/archive").close()
+            }
+            // Root can use any folder.
+            guard case .failure(let error) = result else { return #expect(geteuid() == 0) }
+            #expect(!error.isDamage)
+        }
+    }
+
     @Test func onlyFaultsOfTheFileAreDamage() {
         for code in [EACCES, EIO, EISDIR] {
             #expect(LogError(reading: .init(.open, file: "a/b", code: code)).file == "b")

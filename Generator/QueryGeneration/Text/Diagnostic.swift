@@ -1,14 +1,14 @@
 /// A message about a file, in the format of compiler messages, so that editors show it at the right line.
-public struct Diagnostic: Hashable, Sendable, CustomStringConvertible {
-    public enum Severity: String, Hashable, Sendable { case error, warning }
+package struct Diagnostic: Hashable, Sendable, CustomStringConvertible {
+    package enum Severity: String, Hashable, Sendable { case error, warning }
 
-    public var severity: Severity
-    public var path: String
-    public var line: Int
-    public var column: Int
-    public var message: String
+    package var severity: Severity
+    package var path: String
+    package var line: Int
+    package var column: Int
+    package var message: String
 
-    public var description: String {
+    package var description: String {
         "\(self.path):\(self.line):\(self.column): \(self.severity.rawValue): \(self.message)"
     }
 }

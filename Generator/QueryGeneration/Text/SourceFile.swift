@@ -1,9 +1,9 @@
 /// A text file with SQL or configuration.
-public struct SourceFile: Sendable {
+package struct SourceFile: Sendable {
     /// The path, as it appears in messages.
-    public let path: String
+    package let path: String
     /// The text in UTF-8, without byte order marks. Each line ends with a line feed, whatever it ends with in the file.
-    public let bytes: [UInt8]
+    package let bytes: [UInt8]
     /// The text in UTF-8, with the line ends of the file.
     let original: [UInt8]
     /// The folders between `Migrations` or `Queries` and the file.
@@ -12,16 +12,16 @@ public struct SourceFile: Sendable {
     var hasStandardPath = true
 
     /// Creates a file from text in UTF-8, UTF-16, or UTF-32.
-    public init(path: String, bytes: [UInt8]) {
+    package init(path: String, bytes: [UInt8]) {
         self.path = path
         self.original = TextEncoding.utf8(from: bytes)
         self.bytes = TextEncoding.normalized(self.original)
     }
 
-    public init(path: String, text: String) { self.init(path: path, bytes: Array(text.utf8)) }
+    package init(path: String, text: String) { self.init(path: path, bytes: Array(text.utf8)) }
 
     /// The name of the file, without its folders and its extension.
-    public var name: String {
+    package var name: String {
         let file = self.path.split(separator: "/").last ?? ""
         guard let dot = file.lastIndex(of: "."), dot != file.startIndex else { return String(file) }
         return String(file[..<dot])

@@ -74,9 +74,11 @@ package final class PartialFile: Sendable {
             try Self.writing(self.path) { () throws(FileError) in try self.file.sync() }
             try Self.checkCanReplace(self.path)
             if interruption.isRequested { throw CancellationError() }
-            try Self.writing(self.path) { () throws(FileError) in
+            do throws(FileError) {
                 try Files.rename(self.file.path, to: self.path)
                 try Files.syncDirectory(Files.parent(of: self.path))
+            } catch {
+                throw DqliteNodeError(.backup, error.description)
             }
         }
     }

@@ -121,7 +121,7 @@ struct Format1Conversion {
 
     private func removeOldLog() throws {
         try Files.syncDirectory(self.directory.log)
-        if let bytes = try Files.read(self.record, maximumSize: SnapshotInstallation.maximumRecordSize),
+        if let bytes = try SnapshotInstallation.bytes(ofRecord: self.record),
             // The installation reports a damaged record.
             var record = try? InstallationRecord(sealed: bytes)
         {

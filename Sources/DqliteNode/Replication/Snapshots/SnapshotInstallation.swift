@@ -93,12 +93,7 @@ package struct SnapshotInstallation: Sendable {
     ) throws(SnapshotError) -> SnapshotInstallation? {
         guard try SnapshotError.onDisk({ try Files.exists(directory.installing) }) else { return nil }
         let path = directory.installing + Self.record
-        let content: [UInt8]?
-        do { content = try Files.read(path, maximumSize: Self.maximumRecordSize) } catch {
-            throw error.isTooLarge
-                ? SnapshotError(.damaged, "\(path) is damaged: \(error.reason)") : SnapshotError(.disk, "\(error)")
-        }
-        guard let bytes = content else { throw SnapshotError(.damaged, "\(path) is missing") }
+        guard let bytes = try Self.bytes(ofRecord: path) else { throw SnapshotError(.damaged, "\(path) is missing") }
         let newer = SnapshotError(.newer, "\(path) was written by a newer version")
         if FileFormat.newer(in: bytes) != nil { throw newer }
         do {
@@ -120,6 +115,14 @@ package struct SnapshotInstallation: Sendable {
             throw newer
         } catch {
             throw SnapshotError(.damaged, "\(path) is damaged: \(error)")
+        }
+    }
+
+    /// Returns the content of a record, or `nil` if it does not exist.
+    static func bytes(ofRecord path: String) throws(SnapshotError) -> [UInt8]? {
+        do { return try Files.read(path, maximumSize: Self.maximumRecordSize) } catch {
+            throw error.isTooLarge
+                ? SnapshotError(.damaged, "\(path) is damaged: \(error.reason)") : SnapshotError(.disk, "\(error)")
         }
     }
 

@@ -60,7 +60,9 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
     }
 
     public func delete(_ name: String) async throws {
-        try await self.perform { try Files.remove(self.path + "/" + name) }
+        try await self.perform {
+            do { try Files.remove(self.path + "/" + name) } catch { throw DqliteNodeError(.backup, "\(error)") }
+        }
     }
 
     /// Throws an error if the directory has vanished.
@@ -87,7 +89,11 @@ public final class DqliteBackupDirectory: DqliteBackupStorage {
     }
 
     private static func makeDirectory(_ path: String) throws {
-        if try Files.ensureDirectory(path) { try Files.syncDirectory(Files.parent(of: path)) }
+        do {
+            if try Files.ensureDirectory(path) { try Files.syncDirectory(Files.parent(of: path)) }
+        } catch {
+            throw DqliteNodeError(.backup, "\(error)")
+        }
     }
 
     /// Runs a blocking closure. A canceled task does not wait for it.
