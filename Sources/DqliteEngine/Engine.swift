@@ -57,6 +57,8 @@ package final class Engine: Sendable {
         var copyStarts: [LogIndex] = []
         /// Why the engine was closed, or `nil` if it is open.
         var closeReason: String?
+        /// Whether closing has come so far that the engine has forgotten its databases, and must not open them again.
+        var isClosed = false
 
         /// The databases that are open or have a checkpoint.
         var keys: Set<DatabaseKey> { Set(self.checkpoints.keys).union(self.databases.keys) }
@@ -197,12 +199,15 @@ package final class Engine: Sendable {
 
     /// Tells the log which entries it may remove, because no database file needs them anymore.
     func releaseEntries() {
-        let saved = self.state.withLock { state in
-            let saved = self.savedIndex(&state)
-            self.forgetDeletedDatabases(through: saved, &state)
-            return saved
+        // A closed engine no longer knows what its files lack.
+        try? self.parts.checkpointGate.pass {
+            let saved = self.state.withLock { state in
+                let saved = self.savedIndex(&state)
+                self.forgetDeletedDatabases(through: saved, &state)
+                return saved
+            }
+            self.parts.replicator.release(through: saved)
         }
-        self.parts.replicator.release(through: saved)
     }
 
     /// Returns the index up to which all database files are known to be complete. The result never decreases.
@@ -234,6 +239,7 @@ package final class Engine: Sendable {
     ///
     /// - Parameter isNeeded: Whether the database must exist. Otherwise, an unknown file with its name is no damage.
     func database(named name: String, isNeeded: Bool = false, _ state: inout State) throws(EngineError) -> Database {
+        if state.isClosed { try Self.checkOpen(state) }
         let key = DatabaseKey(name)
         state.uses += 1
         if let open = state.databases[key], !open.isRestoring {
@@ -469,12 +475,17 @@ package final class Engine: Sendable {
         // method returns.
         self.parts.checkpointGate.close()
         self.clock.stop()
-        // A thread that has just reported a commit may still hold its batch. If the thread does not release it in time,
-        // the file stays open until the process ends.
-        for database in databases {
-            while !database.close(), Instant.now < end { usleep(1000) }
+        let open = self.state.withLock { state in
+            state.isClosed = true
+            return exchange(&state.databases, with: [:]).values.map(\.database)
         }
-        self.state.withLock { $0.databases.removeAll() }
+        // A thread may still apply an entry, or hold the batch whose commit it has just reported. If it does not finish
+        // in time, the file stays open until the process ends.
+        for database in open {
+            while self.state.withLock({ $0.applying === database }) || !database.close(), Instant.now < end {
+                usleep(1000)
+            }
+        }
     }
 
     /// The sessions that are not closed.

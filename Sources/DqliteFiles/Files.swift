@@ -79,10 +79,8 @@ package enum Files {
         return true
     }
 
-    /// Makes the names in a directory durable. Every error is one of the sync, so none says that a file is damaged.
-    package static func syncDirectory(_ path: String) throws(FileError) {
-        do { try OpenFile(path, .directory).sync() } catch { throw FileError(.sync, file: path, code: error.code) }
-    }
+    /// Makes the names in a directory durable.
+    package static func syncDirectory(_ path: String) throws(FileError) { try OpenFile(path, .directory).sync() }
 
     /// Returns the names in a directory, in any order.
     package static func names(in path: String) throws(FileError) -> [String] {
@@ -200,5 +198,5 @@ extension OpenFile? {
     /// The descriptor at which relative paths start.
     fileprivate var start: CInt { self?.descriptor ?? AT_FDCWD }
 
-    fileprivate func path(of name: String) -> String { self.map { $0.path + "/" + name } ?? name }
+    func path(of name: String) -> String { self.map { $0.path + "/" + name } ?? name }
 }

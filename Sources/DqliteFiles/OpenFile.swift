@@ -40,7 +40,7 @@ package final class OpenFile: Sendable {
     package init(
         _ name: String, _ mode: Mode = [], in directory: OpenFile? = nil, permissions: Int = 0o600
     ) throws(FileError) {
-        let path = directory.map { $0.path + "/" + name } ?? name
+        let path = directory.path(of: name)
         let (flags, bits) = (mode.rawValue | O_CLOEXEC, mode_t(permissions))
         self.descriptor = try checked(mode.contains(.create) ? .create : .open, path) {
             directory.map { openat($0.descriptor, name, flags, bits) } ?? open(name, flags, bits)

@@ -62,7 +62,9 @@ package final class Log: Sendable {
         do throws(FileError) {
             fileSystem = try LogDirectory(directory, archive: archive)
         } catch {
-            throw error.file == archive && !error.isDiskFull ? .failed(error) : LogError(reading: error)
+            // Only the log's own files can be damaged, and the archive is not among them.
+            let isOwn = [directory, directory + "/lock"].contains(error.file)
+            throw isOwn || error.isDiskFull ? LogError(reading: error) : .failed(error)
         }
         var configuration = configuration
         configuration.archivesSegments = archive != nil

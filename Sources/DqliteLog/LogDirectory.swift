@@ -30,10 +30,8 @@ package final class LogDirectory: LogFileSystem {
         self.directory = try Self.openDirectory(path)
         self.archive = try archive.map { (path) throws(FileError) in try LogArchive(path) }
         (self.absolutePath, self.mode) = ((try? Files.resolved(path)) ?? path, .write)
-        do { self.lock = try OpenFile("lock", .create, in: self.directory) } catch {
-            // Unlike a segment that cannot be created, this can be damage.
-            throw FileError(.lock, file: error.file, code: error.code)
-        }
+        let lock = try OpenFile.existing("lock", .write, in: self.directory)
+        self.lock = if let lock { lock } else { try OpenFile("lock", .create, in: self.directory) }
         try self.lock?.lock()
     }
 

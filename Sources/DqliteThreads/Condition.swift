@@ -8,7 +8,7 @@
 
 /// A lock with a condition variable. (`Mutex` in `Synchronization` has none.)
 ///
-/// This module's types are public so that the compiler can inline their functions into the hot paths of other modules.
+/// This module's types are `@usableFromInline`, so that their functions can be inlined into other modules' hot paths.
 ///
 /// @unchecked: the pointers never change, and several threads may use a pthread object.
 @usableFromInline

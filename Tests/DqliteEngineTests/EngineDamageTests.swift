@@ -77,6 +77,23 @@ import Testing
         #expect(try engine.session("other").query("SELECT count(*) FROM t").rows == [[.integer(2000)]])
     }
 
+    /// SQLite reports such a page in a row, which would blame the database instead of this copy.
+    @Test(arguments: ["PRAGMA integrity_check", "PRAGMA quick_check", "SELECT * FROM pragma_integrity_check"])
+    func checkFailsAtPageThatItCannotRead(sql: String) throws {
+        let first = try TestEngine(Self.withChecksums)
+        try first.session().exec("CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(10000))")
+        first.engine.close()
+        let file = try FileHandle(forWritingTo: URL(filePath: first.directory + "/test"))
+        try file.seek(toOffset: 2 * 4096 + 100)
+        try file.write(contentsOf: Data([1]))
+        try file.close()
+        let engine = try TestEngine(after: first, hasOtherCopies: true, Self.withChecksums)
+        let error = failure { try engine.session().query(sql) }
+        #expect(error?.code == FailureCode.notLeader)
+        #expect(error?.message.contains("/test is damaged: page 3 ") == true)
+        #expect(Array(engine.engine.damage.keys) == [DatabaseKey("test")])
+    }
+
     @Test func lostChecksumsAreComputedAndComparedWithTheDigest() throws {
         let first = try Self.filled()
         let checksums = first.directory + "/checksums-journal"
@@ -112,6 +129,37 @@ import Testing
         }
         #expect(names == ["other", "test"])
         #expect(failure { try engine.session("stray") }?.message.contains("was not written by this node") == true)
+    }
+
+    /// A node closes its engine before it stops Raft.
+    @Test func closedEngineAppliesNothingAndFindsNoDamage() throws {
+        let leader = try Self.filled()
+        let follower = try TestEngine(leads: false, hasOtherCopies: true)
+        let entries = leader.log.now.entries
+        follower.log.change { ($0.entries, $0.committed) = (entries, entries.count) }
+        for (position, entry) in entries.dropLast().enumerated() {
+            try follower.log.apply(entry, position, to: follower.engine)
+        }
+        follower.engine.close()
+        let last = Entry(index: LogIndex(UInt64(entries.count)), term: .zero, kind: .command, data: entries.last!)
+        #expect(try follower.engine.attempt(last)?.reason == "the node is shutting down")
+        #expect(follower.engine.damage.isEmpty)
+        #expect(follower.engine.appliedIndex == last.index.previous)
+        let again = try TestEngine(after: follower)
+        #expect(try again.session("other").query("SELECT count(*) FROM t").rows == [[.integer(2000)]])
+    }
+
+    /// A checkpoint can end just after its engine has closed.
+    @Test func closedEngineKeepsEntriesThatItsFilesLack() throws {
+        let engine = try TestEngine()
+        engine.log.change { $0.markFailure = .failed("the disk hangs") }
+        try engine.session().exec(Self.fill)
+        engine.engine.releaseEntries()
+        let released = engine.log.now.released
+        #expect(released < engine.engine.currentIndex)
+        engine.engine.close()
+        engine.engine.releaseEntries()
+        #expect(engine.log.now.released == released)
     }
 
     @Test func followerKeepsDamagedFileAndItsEntries() throws {

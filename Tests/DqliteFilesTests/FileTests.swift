@@ -5,13 +5,6 @@ import Testing
 
 /// Compares the module with Foundation, and with an array that stands for a file.
 @Suite struct FileTests {
-    private func withTemporaryDirectory(_ body: (String) throws -> Void) throws {
-        let url = FileManager.default.temporaryDirectory.appendingPathComponent("dqlite-\(UUID().uuidString)")
-        try FileManager.default.createDirectory(at: url, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(at: url) }
-        try body(url.path)
-    }
-
     private func content(of path: String) throws -> [UInt8] { Array(try Data(contentsOf: URL(filePath: path))) }
 
     private func names(in path: String) throws -> [String] {
@@ -19,7 +12,7 @@ import Testing
     }
 
     @Test(arguments: 1...20 as ClosedRange<UInt64>) func readsAndWritesMatchAnArray(seed: UInt64) throws {
-        try self.withTemporaryDirectory { folder in
+        try withTemporaryDirectory { folder in
             var random = SeededRandom(seed: seed)
             let file = try OpenFile(folder + "/file", .new)
             var model: [UInt8] = []
@@ -61,7 +54,7 @@ import Testing
     }
 
     @Test func replacementIsPrivateAndLeavesNoOtherFile() throws {
-        try self.withTemporaryDirectory { folder in
+        try withTemporaryDirectory { folder in
             let path = folder + "/file"
             try Data("other".utf8).write(to: URL(filePath: folder + "/other"))
             try FileManager.default.createSymbolicLink(atPath: path + ".new", withDestinationPath: folder + "/other")
@@ -76,7 +69,7 @@ import Testing
     }
 
     @Test func failedReplacementLeavesNoOtherFile() throws {
-        try self.withTemporaryDirectory { folder in
+        try withTemporaryDirectory { folder in
             try Files.makeDirectory(folder + "/taken")
             let error = #expect(throws: FileError.self) { try Files.replace(folder + "/taken", with: [1]) }
             #expect(error?.operation == .rename && error?.code == EISDIR)
@@ -85,7 +78,7 @@ import Testing
     }
 
     @Test func replacementWithoutDurableNameNeedsNoListing() throws {
-        try self.withTemporaryDirectory { folder in
+        try withTemporaryDirectory { folder in
             try #require(chmod(folder, 0o300) == 0)
             defer { chmod(folder, 0o700) }
             try Files.replace(folder + "/file", with: [1], syncsName: false)
@@ -94,7 +87,7 @@ import Testing
     }
 
     @Test func locksExcludeEachOtherInOneProcess() throws {
-        try self.withTemporaryDirectory { folder in
+        try withTemporaryDirectory { folder in
             let (one, other) = (try OpenFile(folder + "/lock", .create), try OpenFile(folder + "/lock"))
             try one.lock()
             #expect(#expect(throws: FileError.self) { try other.lock(shared: true) }?.isLocked == true)
@@ -105,7 +98,7 @@ import Testing
     }
 
     @Test func removalOfATreeFollowsNoLink() throws {
-        try self.withTemporaryDirectory { folder in
+        try withTemporaryDirectory { folder in
             for name in ["kept", "tree", "tree/inner"] { try Files.makeDirectory(folder + "/" + name) }
             for name in ["kept/file", "tree/inner/file"] { try Files.create(folder + "/" + name, with: [1]) }
             try FileManager.default.createSymbolicLink(atPath: folder + "/tree/link", withDestinationPath: "../kept")
@@ -117,7 +110,7 @@ import Testing
     }
 
     @Test func namesFollowADirectoryThatWasMoved() throws {
-        try self.withTemporaryDirectory { folder in
+        try withTemporaryDirectory { folder in
             try Files.makeDirectory(folder + "/old")
             let directory = try OpenFile(folder + "/old", .directory)
             try Files.rename(folder + "/old", to: folder + "/new")
@@ -130,7 +123,7 @@ import Testing
     }
 
     @Test func childProcessesInheritNoFile() throws {
-        try self.withTemporaryDirectory { folder in
+        try withTemporaryDirectory { folder in
             let file = try OpenFile.temporary(folder + "/file")
             #expect(fcntl(file.descriptor, F_GETFD) == FD_CLOEXEC)
             #expect(try self.names(in: folder).isEmpty)

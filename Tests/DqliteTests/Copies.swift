@@ -37,7 +37,7 @@ final class Copies: Sendable {
         reading consistency: DqliteCallOptions.ReadConsistency? = nil, awaitsAll: Bool = true,
         _ body: (Copies) async throws -> Void
     ) async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let copies = Copies(directory: path, consistency: consistency)
             for index in 0..<3 { copies.start(index) }
             do {

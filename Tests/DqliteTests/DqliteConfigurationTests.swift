@@ -53,7 +53,7 @@ import Testing
     }
 
     @Test(.timeLimit(.minutes(2))) func variablesLetDatabaseJoinCluster() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let log = MessageLog()
             let address = "127.0.0.1:\(LoopbackPort.unassigned())"
             let variables = [
@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test func fileHasTheSameSettings() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let file = path + "/dqlite.conf"
             try "# Bookmarks\n\nDQLITE_DATA = /data\nDQLITE_ADDRESS=a:1\n".write(
                 toFile: file, atomically: true, encoding: .utf8)
@@ -107,12 +107,4 @@ final class MessageLog: LogHandler {
     }
 
     func log(event: LogEvent) { self.messages.withLock { $0.append("\(event.message)") } }
-}
-
-/// Calls `body` with the path of a new directory, and deletes the directory afterwards.
-func withTemporaryDirectory(_ body: (String) async throws -> Void) async throws {
-    let url = FileManager.default.temporaryDirectory.appendingPathComponent("dqlite-\(UUID().uuidString)")
-    try FileManager.default.createDirectory(at: url, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(at: url) }
-    try await body(url.path)
 }

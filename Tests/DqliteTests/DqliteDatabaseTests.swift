@@ -29,7 +29,7 @@ struct DqliteDatabaseTests {
     }
 
     @Test func databaseNeedsNoSettings() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             for run in 1...2 {
                 let library = Self.database(.init(dataDirectory: path + "/data"))
                 let archive = DqliteDatabase("archive", on: library)
@@ -61,7 +61,7 @@ struct DqliteDatabaseTests {
                 try await gracefulShutdown()
             }
         }
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let addresses = Self.freeAddresses(3)
             let database = Self.database(.init(members: addresses, address: addresses[0], dataDirectory: path))
             let (waiting, waits) = AsyncStream<Void>.makeStream()
@@ -73,7 +73,7 @@ struct DqliteDatabaseTests {
     }
 
     @Test func everyNodeSavesBackups() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let addresses = Self.freeAddresses(3)
             let members = addresses.indices.map { index in
                 Self.database(.init(members: addresses, address: addresses[index], dataDirectory: "\(path)/\(index)"))
@@ -100,7 +100,7 @@ struct DqliteDatabaseTests {
 
     @Test func nestedTransactionIsRolledBackAlone() async throws {
         struct NotFound: Error {}
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let library = Self.database(.init(dataDirectory: path + "/data"))
             try await Self.run([library]) {
                 try await library.waitUntilReady()
@@ -130,7 +130,7 @@ struct DqliteDatabaseTests {
     }
 
     @Test func missingParentOfDataDirectoryIsExplained() async throws {
-        try await withTemporaryDirectory { directory in
+        try await withTemporaryDirectoryAsync { directory in
             let configuration = DqliteConfiguration(dataDirectory: directory + "/volume/data")
             let database = DqliteDatabase("main", configuration: configuration, logger: Copies.logger)
             let error = await #expect(throws: DqliteNodeError.self) { try await database.run() }
@@ -139,7 +139,7 @@ struct DqliteDatabaseTests {
     }
 
     @Test func errorsPreventStart() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let invalid = DqliteConfiguration.file(path + "/missing")
             let badMigration = DqliteMigrations([DqliteMigration("0001_bad", sql: "CREATE TABEL book (title)")])
             for (configuration, migrations, text) in [
@@ -159,7 +159,7 @@ struct DqliteDatabaseTests {
     }
 
     @Test func applicationKeepsWorkingWhileItsCopyIsRepaired() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let addresses = Self.freeAddresses(3)
             let copies = addresses.indices.map { index in
                 var configuration = DqliteConfiguration(
@@ -190,7 +190,7 @@ struct DqliteDatabaseTests {
 
     /// If the programs ended, no node would be left to serve the other databases, or to delete the lost one.
     @Test func programsStartWithoutAGoodCopyOfTheirDatabase() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let (addresses, log) = (Self.freeAddresses(3), MessageLog())
             func copies() -> [DqliteDatabase] {
                 addresses.indices.map { index in
@@ -230,7 +230,7 @@ struct DqliteDatabaseTests {
 
     /// A service can start with a single node, and add two more nodes later to survive the failure of a node.
     @Test func databaseThatRanAloneKeepsDataWithMembers() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let alone = Self.database(.init(dataDirectory: path + "/0"))
             try await Self.run([alone]) {
                 try await alone.waitUntilReady()

@@ -12,7 +12,7 @@ struct EmbeddedNodeTests {
     private static let endless = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n"
 
     private func withDatabase(_ body: (DqliteDatabase) async throws -> Void) async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
             var configuration = DqliteConfiguration(dataDirectory: path + "/data")
             configuration.client.connection.maximumRowSize = 16 << 20

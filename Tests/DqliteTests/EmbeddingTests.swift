@@ -50,7 +50,7 @@ struct EmbeddingTests {
 
     /// There are more tenants than a connection keeps sessions for.
     @Test func copiesUseTheirSocketsAndTheirDialFunctionForAllTenants() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let sockets = [try LoopbackPort(), try LoopbackPort()]
             defer { withExtendedLifetime(sockets) {} }
             let addresses = sockets.map { DqliteAddress.hostname("127.0.0.1", port: $0.number) }
@@ -138,7 +138,7 @@ struct EmbeddingTests {
     }
 
     @Test func secondRunLeavesTheFirstOneAlone() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let database = DqliteDatabase(
                 "main", configuration: .init(dataDirectory: path + "/data"), logger: self.logger)
             try await self.running([database]) {
@@ -170,7 +170,7 @@ struct EmbeddingTests {
     }
 
     @Test func socketMustBeBoundToTheConfiguredPort() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let socket = try LoopbackPort()
             defer { withExtendedLifetime(socket) {} }
             for (descriptor, message) in [
@@ -187,7 +187,7 @@ struct EmbeddingTests {
     }
 
     @Test func nodesPassThroughAllFourStates() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let addresses = (0..<2).map { _ in DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned()) }
             let copies = addresses.indices.map { index in
                 let configuration = DqliteConfiguration(
@@ -211,7 +211,7 @@ struct EmbeddingTests {
     }
 
     @Test func clientLearnsThatTheNodeHasTooManyConnections() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             var configuration = DqliteNodeConfiguration(address: .hostname("127.0.0.1", port: 0), dataDirectory: path)
             configuration.limits.connections = 1
             let node = DqliteNode(configuration: configuration, logger: self.logger)

@@ -42,7 +42,7 @@ struct EveryCopyTests {
     }
 
     private func withDatabase(_ place: Place, _ body: (any DqliteQueryable) async throws -> Void) async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let addresses = (0..<(place == .alone ? 1 : 3)).map { _ in
                 DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned())
             }

@@ -74,7 +74,7 @@ private enum Migrations {
             await group.triggerGracefulShutdown()
             try await running
         }
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let configuration = DqliteConfiguration(dataDirectory: path + "/data")
             let earlier = DqliteDatabase("library", configuration: configuration, logger: logger)
             try await run(earlier) { try await earlier.execute(DqliteQuery(unsafeSQL: before)) }

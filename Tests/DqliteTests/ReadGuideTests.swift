@@ -13,7 +13,7 @@ struct ReadGuideTests {
     }
 
     @Test func examplesWork() async throws {
-        try await withTemporaryDirectory { directory in
+        try await withTemporaryDirectoryAsync { directory in
             var configuration = DqliteConfiguration.environment()
             configuration.readConsistency = .local
             (configuration.node.dataDirectory, configuration.callTimeout) = (directory + "/data", .seconds(60))

@@ -4,6 +4,7 @@ import DqliteServerStores
 import DqliteTesting
 import Foundation
 import Logging
+import TestSupport
 import Testing
 
 @Suite(.timeLimit(.minutes(2)))
@@ -29,7 +30,7 @@ struct ServerStoreTests {
     private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
     @Test func yamlFileHasTheFormOfGoDqlite() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             let store = DqliteYAMLServerStore(path: path + "/cluster.yaml")
             #expect(try await store.servers() == [])
             try await store.setServers(Self.servers)
@@ -55,7 +56,7 @@ struct ServerStoreTests {
         ("- {Address: 'a:1', ID: x}", "ID of server 1"), ("- {Address: 'a:1', Role: 3}", "Role of server 1"),
     ])
     func otherFileIsNotReplaced(text: String, message: String) async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             try text.write(toFile: path + "/other", atomically: false, encoding: .utf8)
             let error = await #expect(throws: DqliteServerStoreError.self) {
                 try await DqliteYAMLServerStore(path: path + "/other").setServers(Self.servers)
@@ -69,7 +70,7 @@ struct ServerStoreTests {
     }
 
     @Test func tableHasTheFormOfGoDqlite() async throws {
-        try await withTemporaryDirectory { path in
+        try await withTemporaryDirectoryAsync { path in
             var database: OpaquePointer?
             sqlite3_open(path + "/servers.db", &database)
             defer { sqlite3_close(database) }

@@ -23,7 +23,7 @@ struct ServiceGuideTests {
     }
 
     @Test func examplesWork() async throws {
-        try await withTemporaryDirectory { directory in
+        try await withTemporaryDirectoryAsync { directory in
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
             var configuration = DqliteConfiguration(dataDirectory: directory + "/data")
             configuration.callTimeout = .seconds(60)

@@ -133,7 +133,7 @@ struct WriteReadClusterTests {
     }
 
     @Test func databaseRunsForTheDurationOfAClosure() async throws {
-        try await withTemporaryDirectory { path async throws in
+        try await withTemporaryDirectoryAsync { path async throws in
             func database(_ migrations: DqliteMigrations = Copies.migrations) -> DqliteDatabase {
                 var configuration = DqliteConfiguration(dataDirectory: path + "/data")
                 configuration.callTimeout = .seconds(60)

@@ -101,7 +101,10 @@ final class ChangeRecords: Sendable {
     func forget(_ key: DatabaseKey) { self.state.withLock { $0.databases[key] = nil } }
 
     func began(_ term: Term, at index: LogIndex) {
-        self.state.withLock { $0.terms = $0.terms.suffix(Self.termCount - 1) + [(index, term)] }
+        self.state.withLock { state in
+            if state.terms.count == Self.termCount { state.terms.removeFirst() }
+            state.terms.append((index, term))
+        }
     }
 
     /// Returns the term of an applied entry, or `nil` if the engine has not seen the beginning of that term.

@@ -10,7 +10,7 @@ final class CheckpointGate: Sendable {
 
     private let state = Monitor(State())
 
-    /// Writes a checkpoint record by calling `mark`.
+    /// Writes a checkpoint record, or releases entries, by calling `mark`.
     ///
     /// - Throws: An error if the gate is closed, or the error of `mark`.
     func pass(_ mark: () throws(ReplicationFailure) -> Void) throws(ReplicationFailure) {

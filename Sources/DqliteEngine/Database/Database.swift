@@ -91,7 +91,6 @@ final class Database: AlarmTarget {
         var parts: CommittedParts?
         /// Whether the next alarm wakes the lane.
         var wakesLane = false
-        var isClosing = false
         /// The sequence number of the newest transaction that was proposed.
         var proposedSequence: UInt64 = 0
         /// The sequence number of the newest transaction that was applied.
@@ -433,7 +432,6 @@ final class Database: AlarmTarget {
     /// Waits until the outcome of all writes is known, or until `end`, and then copies the remaining pages into the
     /// file. Close all sessions first.
     func finish(by end: Instant) {
-        self.state.withLock { $0.isClosing = true }
         self.lane.wake()
         self.settled.withLock {
             while self.isUnsettled, Instant.now < end { _ = self.settled.wait(atMost: end - .now) }

@@ -338,6 +338,8 @@ extension StatementRunner {
         if execution.run.stream.columnsHaveChanged { self.forget(statement) }
         switch end {
         case .statementEnded:
+            // An integrity check turns a failed read into a row.
+            if !statement.traits.contains(.writes) { try self.database.checkDamage() }
             // End the statement before the result, because the sink may pause the result for a long time.
             try self.endStatement()
             return try self.streamRows(at: thread)

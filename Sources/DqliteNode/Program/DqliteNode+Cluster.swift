@@ -110,9 +110,7 @@ extension DqliteNode {
     /// - Throws: ``DqliteNodeError/Code/engine`` if the database does not exist or is too large, or if the node is
     ///   receiving a snapshot. ``DqliteNodeError/Code/stopped`` if the node is not running.
     public func dump(database: String) async throws(DqliteNodeError) -> ByteBuffer {
-        guard let node = self.clients.withLock({ $0 }) else {
-            throw DqliteNodeError(.stopped, "the node is not running")
-        }
+        let node = try self.serving()
         let result = await withCheckedContinuation { continuation in
             node.dumpIntoMemory(database: database, for: nil) { continuation.resume(returning: $0) }
         }
@@ -133,17 +131,17 @@ extension DqliteNode {
     ///
     /// - Throws: ``DqliteNodeError``, or `CancellationError` if the task is canceled.
     public func backup(database: String, to path: String) async throws {
-        guard let node = self.clients.withLock({ $0 }) else {
-            throw DqliteNodeError(.stopped, "the node is not running")
-        }
-        try await DatabaseSaver(node: node, engines: self.running().engines).save(database: database, to: path)
+        let saver = try DatabaseSaver(node: self.serving(), engines: self.running().engines)
+        try await saver.save(database: database, to: path)
     }
 
-    private func running() throws(DqliteNodeError) -> Member {
-        guard let member = self.member.withLock({ $0 }) else {
-            throw DqliteNodeError(.stopped, "the node is not running")
-        }
-        return member
+    private func serving() throws(DqliteNodeError) -> NodeState { try Self.require(self.clients.withLock { $0 }) }
+
+    private func running() throws(DqliteNodeError) -> Member { try Self.require(self.member.withLock { $0 }) }
+
+    private static func require<Part>(_ part: Part?) throws(DqliteNodeError) -> Part {
+        guard let part else { throw DqliteNodeError(.stopped, "the node is not running") }
+        return part
     }
 
     // MARK: Before the node runs

@@ -99,7 +99,8 @@ final class Member: Sendable {
         self.maximumMessageSize = configuration.raft.maximumEntrySize + (1 << 20)
         self.uploads = Uploads(in: directory.path + "/uploads", engines: data.engines, logger: logger)
         self.enrollment = Enrollment(
-            member: member, directory: directory, founders: founders, configuration: configuration)
+            member: member, directory: directory, founders: founders, start: configuration.start,
+            promise: configuration.promise, resolvesHosts: configuration.dial == nil)
         self.backup = BackupKeeper(member: member, data: data, settings: configuration.continuousBackup)
         self.changes = MemberChanges(
             member: member, consensus: configuration.consensus, work: surroundings.watchers.work, backup: self.backup)

@@ -1,5 +1,6 @@
 import DqliteFiles
 import Foundation
+import TestSupport
 import Testing
 
 @testable import DqliteNode

@@ -3,6 +3,7 @@ import DqliteTesting
 import Foundation
 import NodeProcess
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import DqliteNode

@@ -6,6 +6,7 @@ import Foundation
 import Logging
 import NIOCore
 import NodeProcess
+import TestSupport
 import TestTraits
 import Testing
 

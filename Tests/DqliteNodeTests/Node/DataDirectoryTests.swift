@@ -2,6 +2,7 @@ import DqliteFiles
 import DqliteProtocol
 import DqliteWire
 import Foundation
+import TestSupport
 import Testing
 
 @testable import DqliteNode
@@ -141,20 +142,4 @@ struct DataDirectoryTests {
     @Test func checksumMatchesCheckValue() {
         #expect(CRC32C.checksum(Array("123456789".utf8)) == 0xe306_9283)
     }
-}
-
-/// Calls `body` with the path of a temporary directory, and then removes the directory.
-func withTemporaryDirectory<Result>(_ body: (String) throws -> Result) throws -> Result {
-    let url = FileManager.default.temporaryDirectory.appendingPathComponent("dqlite-\(UUID().uuidString)")
-    try FileManager.default.createDirectory(at: url, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(at: url) }
-    return try body(url.path)
-}
-
-/// Calls `body` with the path of a temporary directory, and then removes the directory.
-func withTemporaryDirectoryAsync<Result>(_ body: (String) async throws -> Result) async throws -> Result {
-    let url = FileManager.default.temporaryDirectory.appendingPathComponent("dqlite-\(UUID().uuidString)")
-    try FileManager.default.createDirectory(at: url, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(at: url) }
-    return try await body(url.path)
 }

@@ -4,6 +4,7 @@ import DqliteRaft
 import Foundation
 import Logging
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import DqliteNode

@@ -6,6 +6,7 @@
     import NIOCore
     import NIOPosix
     import NodeProcess
+    import TestSupport
     import TestTraits
     import Testing
 

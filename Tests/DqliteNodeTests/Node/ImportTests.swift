@@ -1,6 +1,7 @@
 import CSQLite
 import Foundation
 import NodeProcess
+import TestSupport
 import TestTraits
 import Testing
 

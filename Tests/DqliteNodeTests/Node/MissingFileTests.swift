@@ -5,6 +5,7 @@ import DqliteRaft
 import Foundation
 import Logging
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import DqliteNode

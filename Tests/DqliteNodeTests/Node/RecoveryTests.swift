@@ -3,6 +3,7 @@ import DqliteProtocol
 import DqliteRaft
 import Foundation
 import Logging
+import TestSupport
 import Testing
 
 @testable import DqliteNode

@@ -2,6 +2,7 @@ import DqliteLog
 import DqliteRaft
 import Foundation
 import Logging
+import TestSupport
 import Testing
 
 @testable import DqliteNode

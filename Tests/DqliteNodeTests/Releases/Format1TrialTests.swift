@@ -1,6 +1,7 @@
 import DqliteLog
 import DqliteRaft
 import Foundation
+import TestSupport
 import Testing
 
 @testable import DqliteNode

@@ -1,5 +1,6 @@
 import DqliteNode
 import Foundation
+import TestSupport
 import Testing
 
 /// Restores the continuous backups that the programs of earlier releases have stored. `record.py` describes them.

@@ -8,6 +8,7 @@ import Foundation
 import Logging
 import NodeProcess
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import DqliteNode

@@ -1,6 +1,7 @@
 import DqliteClient
 import Foundation
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import DqliteNode

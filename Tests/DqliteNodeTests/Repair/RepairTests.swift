@@ -2,6 +2,7 @@ import DqliteProtocol
 import DqliteRaft
 import Foundation
 import NIOPosix
+import TestSupport
 import Testing
 
 @testable import DqliteNode

@@ -7,6 +7,7 @@
     import Testing
 
     @testable import DqliteNode
+    import TestSupport
 
     /// Tests files from other tools, and checks those of `dqlite certificates` with openssl.
     @Suite(.timeLimit(.minutes(3)))

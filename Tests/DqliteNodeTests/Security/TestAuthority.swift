@@ -8,6 +8,7 @@
     import Synchronization
 
     @testable import DqliteNode
+    import TestSupport
 
     /// An authority whose certificates are files in a folder.
     struct TestAuthority: Sendable {

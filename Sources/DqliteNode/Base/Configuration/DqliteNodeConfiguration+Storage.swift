@@ -66,14 +66,6 @@ extension DqliteNodeConfiguration {
     /// How long the node does not vote for another node after it has received a message from a leader.
     var promise: Duration { self.raft.tickInterval * self.raft.electionTicks }
 
-    /// The addresses of the nodes whose cluster this node joins. Empty if it joins none.
-    var addressesToJoin: [String] {
-        if case .join(let addresses, _) = self.start { addresses.map(\.description) } else { [] }
-    }
-
-    /// The role of a node that joins a cluster.
-    var roleToJoin: Configuration.Role { if case .join(_, let role) = self.start { role.server } else { .voter } }
-
     /// Returns `true` if a node with this ID and an empty data directory creates a cluster of its own.
     func bootstraps(as id: UInt64) -> Bool {
         switch self.start {
@@ -90,4 +82,14 @@ extension DqliteNodeConfiguration {
     var ownAddress: String { (self.advertisedAddress ?? self.address).description }
 
     var eventLoops: any EventLoopGroup { self.eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton }
+}
+
+extension DqliteNodeConfiguration.Start {
+    /// The addresses of the nodes whose cluster this node joins. Empty if it joins none.
+    var addressesToJoin: [String] {
+        if case .join(let addresses, _) = self { addresses.map(\.description) } else { [] }
+    }
+
+    /// The role of a node that joins a cluster.
+    var roleToJoin: Configuration.Role { if case .join(_, let role) = self { role.server } else { .voter } }
 }

@@ -23,7 +23,7 @@ extension Enrollment {
             guard !exchange(&hadLeader, with: hasLeader), !hasLeader else { continue }
             // A node without a configuration has yet to join, unless it is a spare, which never receives one.
             let isConfigured = self.member.greeter.configuredCluster != nil
-            guard isConfigured || self.configuration.roleToJoin == .spare else { continue }
+            guard isConfigured || self.start.roleToJoin == .spare else { continue }
             guard let answer = await self.askForMembers(trusting: &trusted) else {
                 self.member.state.change { $0.removal?.leader = nil }
                 continue

@@ -8,21 +8,25 @@ struct Enrollment: Sendable {
     let directory: DataDirectory
     /// The nodes with which this node forms a cluster, or `nil` if there is no such list.
     let founders: Founders?
-    let configuration: DqliteNodeConfiguration
+    let start: DqliteNodeConfiguration.Start
+    /// The time for which the node promises a leader not to vote for another node.
+    let promise: Duration
+    /// Whether the node connects to the members by their host names, rather than with a function of the program.
+    let resolvesHosts: Bool
 
     private var joining: Joining { Joining(member: self.member, directory: self.directory) }
 
     /// Returns addresses of members. If all members have new addresses, they find each other there.
     func seeds() async -> [String] {
-        await self.founders?.refreshed().list.map(\.address) ?? self.configuration.addressesToJoin
+        await self.founders?.refreshed().list.map(\.address) ?? self.start.addressesToJoin
     }
 
     /// Forms or joins a cluster if the configuration says so, and waits until the node is a member.
     func enter() async throws {
         if let founders {
             try await Forming(founders: founders, joining: self.joining).run()
-        } else if case .join(_, let role) = self.configuration.start, try await self.joining.isNeeded {
-            try await self.joining.enter(as: role.server) { self.configuration.addressesToJoin }
+        } else if case .join(_, let role) = self.start, try await self.joining.isNeeded {
+            try await self.joining.enter(as: role.server) { self.start.addressesToJoin }
         }
         // The only voter becomes the leader in almost no time. In a larger cluster, the node is ready without a leader.
         if self.member.isAlone { try await self.member.state.wait(until: { $0.isServing }) }
@@ -30,11 +34,11 @@ struct Enrollment: Sendable {
 
     /// Whether the node is a member that would join its cluster again after a removal.
     var mayReturn: Bool {
-        self.member.isMember && (self.founders != nil || !self.configuration.addressesToJoin.isEmpty)
+        self.member.isMember && (self.founders != nil || !self.start.addressesToJoin.isEmpty)
     }
 
     func returnAfterRemoval() async throws {
-        let role = self.founders?.role(of: self.member.address) ?? self.configuration.roleToJoin
+        let role = self.founders?.role(of: self.member.address) ?? self.start.roleToJoin
         try await self.joining.returnAfterRemoval({ await self.seeds() }, as: role)
     }
 
@@ -49,7 +53,7 @@ struct Enrollment: Sendable {
         while true {
             let view = self.member.driver.view
             // Followers connect to each other only for an election, and DNS may have failed together with the leader.
-            for server in view.configuration.servers where self.configuration.dial == nil {
+            for server in view.configuration.servers where self.resolvesHosts {
                 if let host = DqliteAddress(server.address)?.host { HostResolver.shared.remember(host) }
             }
             for change in self.member.transport.keepAddresses(in: view.configuration, isLeader: view.role == .leader) {
@@ -70,11 +74,11 @@ struct Enrollment: Sendable {
     /// Waits until a longer promise from before this start has expired, and saves the current one. Otherwise, the next
     /// start would also wait for the longer promise.
     func shortenPromise(from former: Duration) async throws {
-        guard former > self.configuration.promise else { return }
+        guard former > self.promise else { return }
         try await Task.sleep(for: former)
         _ = try await blocking {
             try self.directory.setIdentity(
-                nodeID: self.member.id.rawValue, address: self.member.address, promise: self.configuration.promise)
+                nodeID: self.member.id.rawValue, address: self.member.address, promise: self.promise)
         }
     }
 }

@@ -70,7 +70,7 @@ final class DataReplacement: Sendable {
 
     /// The addresses at which this node can ask for its cluster.
     private func otherAddresses(_ founders: Founders?) -> [String] {
-        let configured = founders?.list.map(\.address) ?? self.configuration.addressesToJoin
+        let configured = founders?.list.map(\.address) ?? self.configuration.start.addressesToJoin
         let all = Set(configured + self.formerMembers.withLock { $0 })
         return all.subtracting([self.configuration.ownAddress]).sorted()
     }
