@@ -28,15 +28,6 @@ struct Simulate: AsyncParsableCommand {
 
     /// The number of seeds in which every situation must occur.
     private static let longSeries = 300
-    /// Cases of `PlantedDefect`.
-    private static let defectsOfPrograms = [
-        "acknowledgesBeforeDurable", "removesAnyVote", "formsDuringRepair", "hidesDamageFromObservers",
-        "leadsWithoutApplying", "reservesNoSpace", "confirmsEarlyResponses", "keepsProofAfterRestart",
-        "trustsSnapshotBeforeItOpens", "takesAnyCommitAsProof", "hidesLostSession", "deniesStatementThatRan",
-        "provesOnlySomeErrors", "reservesOnlyWhenApplied", "selectsByClock", "expiresByClock", "deletesLastState",
-        "deletesOnlyAfterWrites", "storesOnlyAsLeader", "ignoresFailedRead", "ignoresFailedWrite", "repeatsFailedSync",
-        "syncsNoDirectory", "usesAnyVersion", "ignoresLastRead", "keepsWaitingAfterChange",
-    ]
 
     /// Has the options `--seed` and `--keep`.
     @ParentCommand var torture: Torture
@@ -62,7 +53,7 @@ struct Simulate: AsyncParsableCommand {
             return try await self.runSeries(of: self.seeds ?? (self.seconds == nil ? 1 : .max))
         }
         var missed: [String] = []
-        for defect in self.defect.map({ [$0] }) ?? Self.defectsOfPrograms {
+        for defect in self.defect.map({ [$0] }) ?? SimulationPlan.defects.map(\.name) {
             if try await !self.find(defect) { missed.append(defect) }
         }
         guard missed.isEmpty else {
@@ -81,18 +72,18 @@ struct Simulate: AsyncParsableCommand {
 
     /// Runs one seed on each core, and passes on the results until `proceeds` returns `false`.
     private func forEachSeed(
-        upTo limit: Int, _ body: @escaping @Sendable (UInt64, _ core: Int) async throws -> SeedResult,
+        upTo limit: Int, where fits: (SimulationPlan) -> Bool = { _ in true },
+        _ body: @escaping @Sendable (UInt64, _ core: Int) async throws -> SeedResult,
         proceeds: (UInt64, SeedResult) -> Bool
     ) async throws {
         let end = self.seconds.map { ContinuousClock.now + .seconds($0) }
         try await withThrowingTaskGroup(of: (core: Int, seed: UInt64, result: SeedResult).self) { group in
-            var (count, idle) = (0, Array((0..<self.cores).reversed()))
+            var (count, idle, next) = (0, Array((0..<self.cores).reversed()), self.torture.seed)
             while true {
                 while count < limit, end.map({ .now < $0 }) ?? true, let core = idle.popLast() {
-                    group.addTask { [seed = self.torture.seed + UInt64(count)] in
-                        (core, seed, try await body(seed, core))
-                    }
-                    count += 1
+                    while !fits(SimulationPlan(seed: next, duration: nil)) { next += 1 }
+                    group.addTask { [seed = next] in (core, seed, try await body(seed, core)) }
+                    (count, next) = (count + 1, next + 1)
                 }
                 guard let ended = try await group.next(), proceeds(ended.seed, ended.result) else { break }
                 idle.append(ended.core)
@@ -105,7 +96,8 @@ struct Simulate: AsyncParsableCommand {
     private func find(_ defect: String) async throws -> Bool {
         let before = Self.processorSeconds
         var isFound = false
-        try await self.forEachSeed(upTo: self.seeds ?? Self.longSeries) { seed, core in
+        let fits = SimulationPlan.defects.first { $0.name == defect }?.fits ?? { _ in true }
+        try await self.forEachSeed(upTo: self.seeds ?? Self.longSeries, where: fits) { seed, core in
             let result = try await self.run(seed, on: core, defect: defect)
             guard result.violation != nil, let other = try await self.run(seed, on: core).violation else {
                 return result

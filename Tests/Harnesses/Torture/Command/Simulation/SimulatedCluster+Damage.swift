@@ -67,7 +67,9 @@ extension SimulatedCluster {
         (self.guardedDatabases, self.abandonedDatabases, self.spoiledFiles) = ([], [], [])
         let voters = status.members.filter { $0.role == .voter }.map { Int($0.id) }.shuffled(using: &random)
         switch fault {
-        case .membership: try await self.changeMembers(random.pick(Array(SimulationPlan.guests)), voters: voters)
+        case .membership:
+            let guest = random.pick(Array(SimulationPlan.guests))
+            if self.machines[guest]!.isWanted { try await self.dismiss(guest) } else { self.admit(guest) }
         case .wipe(_, let down):
             self.trace("node \(number) loses its disk")
             self.kill(number)
@@ -153,14 +155,16 @@ extension SimulatedCluster {
         return path + "/damaged/log"
     }
 
-    /// Lets a guest join the cluster, or removes it if it is a member.
-    private func changeMembers(_ guest: Int, voters: [Int]) async throws {
-        guard self.machines[guest]!.isWanted else {
-            self.trace("node \(guest) joins")
-            self.machines[guest]!.isWanted = true
-            return
-        }
-        guard voters.count(where: { $0 != guest }) >= 3 else { return }
+    /// Lets a guest join the cluster, unless it is a member.
+    func admit(_ guest: Int) {
+        if !self.machines[guest]!.isWanted { self.trace("node \(guest) joins") }
+        self.machines[guest]!.isWanted = true
+    }
+
+    /// Removes a guest, unless fewer than three voters would remain.
+    func dismiss(_ guest: Int) async throws {
+        let members = (try? await self.administration.statusWithLeader().members) ?? []
+        guard members.count(where: { $0.role == .voter && $0.id != guest }) >= 3 else { return }
         self.trace("node \(guest) is removed")
         if self.run.nextNumber().isMultiple(of: 2) { try await self.removeWhileRunning(guest) }
         self.machines[guest]!.isWanted = false

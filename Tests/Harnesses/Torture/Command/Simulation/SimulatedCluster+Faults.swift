@@ -32,7 +32,7 @@ extension SimulatedCluster {
     private var leader: Int? { get async { (try? await self.administration.status().leader).map { Int($0) } } }
 
     /// Returns at the end of a fault, or `false` if it cannot happen now.
-    private func inject(_ fault: Fault, leader: Int?, _ random: inout SeededRandom) async throws -> Bool {
+    func inject(_ fault: Fault, leader: Int?, _ random: inout SeededRandom) async throws -> Bool {
         let wanted = self.wanted
         let leader = leader.flatMap { wanted.contains($0) ? $0 : nil } ?? random.pick(wanted)
         func nodes(_ target: Fault.Target) -> [Int] {

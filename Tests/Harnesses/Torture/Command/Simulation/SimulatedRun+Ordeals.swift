@@ -34,6 +34,27 @@ extension SimulatedRun {
         }
     }
 
+    /// All voters but one are damaged, and have to replace their data one after another (rule 46).
+    func surviveDamagedMajority(_ random: inout SeededRandom) async throws {
+        for _ in 0..<2 {
+            _ = try await self.cluster.inject(.spreadDamage, leader: nil, &random)
+            await self.requireRecovery()
+        }
+    }
+
+    /// The standby joins and replaces a voter that is off. Then the other guest joins, and is removed.
+    func surviveChangeOfMembers(_ random: inout SeededRandom) async throws {
+        let (standby, voter) = (SimulationPlan.guests.lowerBound, SimulationPlan.guests.upperBound)
+        await self.cluster.admit(standby)
+        await self.requireRecovery()
+        _ = try await self.cluster.inject(.kill(.leader, down: .seconds(8)), leader: nil, &random)
+        await self.requireRecovery()
+        await self.cluster.admit(voter)
+        await self.requireRecovery()
+        try await self.cluster.dismiss(voter)
+        await self.requireRecovery()
+    }
+
     /// No node has a good copy of one database. Only that one may fail, until it is replaced or deleted (rule 45).
     func surviveLossOfDatabase(_ client: DqliteClient, _ random: inout SeededRandom) async throws {
         let (name, seed) = ("doomed.db", random.next())
@@ -41,7 +62,7 @@ extension SimulatedRun {
             try await client.database(named: name).execute(Self.filling(200_000))
         }
         await pause(self.cluster.plan.checkpointTime)
-        if random.once(in: 2) { try await self.surviveLastCopyOnLaggingNode(of: name, client, &random) }
+        if random.chance(75) { try await self.surviveLastCopyOnLaggingNode(of: name, client, &random) }
         for number in await self.cluster.wanted {
             await self.cluster.damage(number, Damage(way: .changed, file: .database, seed: seed), name)
         }
@@ -204,8 +225,7 @@ extension SimulatedRun {
 extension SimulatedCluster {
     /// Lets a guest join a cluster that has lost a database, which the guest will then report as damaged.
     fileprivate func startGuestWithoutCopy(_ number: Int) {
-        self.trace("node \(number) joins")
         self.machines[number]!.mayRaiseAlarm = true
-        self.machines[number]!.isWanted = true
+        self.admit(number)
     }
 }

@@ -152,7 +152,7 @@ struct SimulatedRun: Sendable {
             for lane in plan.lanes {
                 group.addTask { [seed = random.next()] in try await self.cluster.inject(lane, seed: seed, until: end) }
             }
-            if plan.firstVersion != nil, random.once(in: 2) {
+            if plan.firstVersion != nil, !plan.ordeals.contains(.damagedMajority), random.once(in: 2) {
                 await pause(random.duration(upTo: plan.duration))
                 await self.cluster.upgrade()
             }
@@ -161,6 +161,8 @@ struct SimulatedRun: Sendable {
         }
         self.cluster.trace("all faults have ended")
         await self.requireRecovery()
+        if plan.ordeals.contains(.damagedMajority) { try await self.surviveDamagedMajority(&random) }
+        if plan.ordeals.contains(.otherMembers) { try await self.surviveChangeOfMembers(&random) }
         guard plan.ordeals.contains(.lastingFault) else { return }
         for _ in 0...random.below(2) {
             try await self.surviveLastingFault(client, &random)

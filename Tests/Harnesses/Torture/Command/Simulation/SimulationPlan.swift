@@ -8,8 +8,16 @@ import TortureChecks
 struct SimulationPlan: Sendable {
     enum Load: String, CaseIterable { case list, bank, set, reads, sql, tenants, sessions, marks, ledger }
 
-    /// Faults that do not end by themselves.
-    enum Ordeal: CaseIterable { case lastingFault, badDaysOfBackup, fullDisks, lostDatabase, lossOfOthers }
+    /// Faults that do not end by themselves, or that need a whole cluster for several steps.
+    enum Ordeal: CaseIterable {
+        case lastingFault, badDaysOfBackup, fullDisks, lostDatabase, lossOfOthers, damagedMajority, otherMembers
+    }
+
+    /// The ordeals of the dense seeds, by their position among 24.
+    private static let ordeals: [Int: Ordeal] = [
+        2: .lastingFault, 6: .badDaysOfBackup, 9: .damagedMajority, 10: .fullDisks, 14: .lostDatabase,
+        18: .lossOfOthers, 21: .otherMembers, 22: .fullDisks,
+    ]
 
     /// The machines of the first voters.
     static let founders = 1...3
@@ -66,22 +74,25 @@ struct SimulationPlan: Sendable {
         // Any 24 consecutive seeds have the same mix.
         let position = duration == nil ? Int(seed % 24) : 1
         let (isLong, risksData) = (position == 0, position % 6 == 3)
-        let ordeal = position % 4 == 2 ? (Ordeal.allCases + [.fullDisks])[position / 4] : nil
+        let ordeal = Self.ordeals[position]
         (self.isDense, self.hasCrowd) = (!isLong, position % 6 < 2)
-        let odds: [Ordeal: Int] = [.lastingFault: 67, .fullDisks: 33, .lostDatabase: 25, .lossOfOthers: 17]
-        self.ordeals = Ordeal.allCases.filter { isLong ? random.chance(odds[$0] ?? 100) : $0 == ordeal }
-        let seconds = isLong ? random.pick([30, 60, 90]) : ordeal != nil ? 8 : risksData ? 30 : 20
+        let odds: [Ordeal: Int] = [
+            .lastingFault: 67, .badDaysOfBackup: 100, .fullDisks: 33, .lostDatabase: 25, .lossOfOthers: 17,
+        ]
+        self.ordeals = Ordeal.allCases.filter { isLong ? random.chance(odds[$0] ?? 0) : $0 == ordeal }
+        let seconds = isLong ? random.pick([30, 60, 90]) : risksData ? 30 : ordeal != nil ? 8 : 20
         self.duration = duration ?? .seconds(seconds)
 
         let lanes = random.some(of: Self.lanes, percent: isLong ? 60 : risksData ? 45 : 80)
         let hasData = isLong ? random.chance(60) : risksData
         // Before version 4, several damaged nodes give up their votes at once, which chance alone would rarely reach.
-        let damagesOldNodes = position == 9
+        let damagesOldNodes = ordeal == .damagedMajority
         let laneOfData = damagesOldNodes ? [.spreadDamage] : Self.laneOfData
         // A new version matters only after a tenant has built its index, so some seeds bring many.
         let releases: [[Fault.Kind]] = position % 8 == 5 ? [[.release]] : []
         self.lanes = (lanes + releases + (hasData ? [laneOfData] : [])).map { random.some(of: $0, percent: 75) }
-        let loads = random.some(of: Load.allCases, percent: isLong || duration != nil ? 100 : ordeal == nil ? 50 : 25)
+        let loads = random.some(
+            of: Load.allCases, percent: isLong || duration != nil ? 100 : ordeal == nil || risksData ? 50 : 25)
         let needed: Load? =
             ordeal == .lastingFault ? .reads : ordeal == .badDaysOfBackup ? .ledger : risksData ? .marks : nil
         let hasReleases = self.lanes.joined().contains(.release)
@@ -95,7 +106,7 @@ struct SimulationPlan: Sendable {
         self.tenantSize = random.pick([
             100_000, isLong ? 6_000_000 : 100_000, 1_000_000, risksData ? 6_000_000 : 300_000,
         ])
-        self.logSize = random.pick([3, 3, 16]) << 20
+        self.logSize = random.pick([3, 3, ordeal == .lostDatabase ? 3 : 16]) << 20
         self.delay = .microseconds(random.pick([100, 1000, 10_000]))
         self.syncTime = .microseconds(random.pick([200, 3000, 30_000]))
         // With large segments, a full disk stops the databases before the log.
@@ -111,7 +122,8 @@ struct SimulationPlan: Sendable {
             "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=\(segmentSize)MiB",
             "MEMORY_LIMIT=\(memory)MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
             "CHECKPOINT_IDLE_LIMIT=\(idleLimit)s", "LEASES=\(random.pick(["yes", "yes", "no"]))",
-            "REPLACEMENT_DELAY=\(random.pick([3, 10, 60]))s", "UPGRADE_DELAY=2s",
+            "REPLACEMENT_DELAY=\(ordeal == .otherMembers ? 3 : random.pick([3, 10, 60]))s",
+            "UPGRADE_DELAY=2s",
             "ELECTION_TIMEOUT=\(random.pick([500, 800, 800, 1200]))ms",
             "BACKUP_INTERVAL=\(isLong || ordeal != nil ? 20 : 10)s",
             "BACKUP_RETENTION=\(self.retention.components.seconds)s",
