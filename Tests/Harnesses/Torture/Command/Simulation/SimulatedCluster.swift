@@ -141,6 +141,8 @@ actor SimulatedCluster {
         self.machines[number]!.process = nil
         self.readLog(of: number)
         self.trace("node \(number) ends with \(exitDescription(status))")
+        // A program that is just starting has no handler for the signal yet.
+        if status == SIGTERM, machine.isStopping { return }
         // A node in repair waits for space.
         let mayFail =
             machine.hadDiskErrors || machine.mayFail && !DamageAlarms.isReplacingData(in: machine.disk.path + "/data")
@@ -219,10 +221,6 @@ actor SimulatedCluster {
         while self.machines[number]!.process === process, !Task.isCancelled {
             guard self.run.clock.now < end else { return self.report(.node, "node \(number) does not stop") }
             await pause(.milliseconds(50))
-            // A program that is just starting has no handler for the signal yet.
-            if process.status == SIGTERM, self.machines[number]!.process === process {
-                self.machines[number]!.process = nil
-            }
             self.collect(number)
         }
     }
