@@ -96,9 +96,10 @@ def compile_c():
     assert not (bindings / "closed.pb-c.c").exists()
     run("protoc-c", "-I", "schema/Generated", "--c_out=.", "dqlite/closed.proto")
     types = ",".join(f"&dqlite__{name.lower()}__descriptor" for name in NAMES)
-    pathlib.Path("main.c").write_text((HERE / "protobuf-c.txt").read_text().replace("TYPES", types))
+    program = (HERE / "protobuf-c.txt").read_text().replace("TYPES", types)
+    pathlib.Path("main.c").write_text('#include "dqlite/closed.pb-c.h"\n' + program)
     run("clang", "-Wall", "-Werror", "-I", bindings / "include", "main.c", *bindings.glob("*.c"), "-I", ".",
-        "-include", "dqlite/closed.pb-c.h", "dqlite/closed.pb-c.c", "-lprotobuf-c", "-o", "protobuf-c")
+        "dqlite/closed.pb-c.c", "-lprotobuf-c", "-o", "protobuf-c")
     run("scripts/install-c", "installed")
     run("clang", "-I", "installed/include", ROOT / "Examples/C/visits.c", "-L", "installed/lib", "-ldqlite-client")
 
