@@ -154,7 +154,8 @@ actor TortureNode {
             // Another fault may have ended it. With a full disk, the node may be unable to start.
             guard self.process === process else { return }
             self.process = nil
-            if !self.isDiskFull || error.isTimeout { throw error }
+            // Another fault may have killed the process in the meantime.
+            if self.stopping === process, !self.isDiskFull || error.isTimeout { throw error }
         }
     }
 
@@ -180,7 +181,7 @@ actor TortureNode {
     /// Kills the process, and one that is still stopping.
     func killAllProcesses() {
         self.kill()
-        self.stopping?.kill()
+        self.stopping.take()?.kill()
     }
 
     /// Replaces ``olderCopy`` with the files that a crash would leave now. Returns `false` if that fails.
