@@ -154,8 +154,7 @@ actor TortureNode {
             // Another fault may have ended it. With a full disk, the node may be unable to start.
             guard self.process === process else { return }
             self.process = nil
-            // Another fault may have killed the process in the meantime.
-            if self.stopping === process, !self.isDiskFull || error.isTimeout { throw error }
+            if !self.isDiskFull || error.isTimeout { throw error }
         }
     }
 
@@ -260,7 +259,8 @@ actor TortureNode {
         do {
             try await process.stop()
         } catch {
-            if !self.isDiskFull || error.isTimeout { throw error }
+            // Another fault may have killed the process in the meantime.
+            if self.stopping === process, !self.isDiskFull || error.isTimeout { throw error }
         }
     }
 
