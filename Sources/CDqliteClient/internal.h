@@ -6,8 +6,6 @@
 #define _POSIX_C_SOURCE 200809L
 #endif
 #define _DARWIN_C_SOURCE 1
-// Older nodes need some deprecated fields.
-#define PROTOBUF_C__NO_DEPRECATED
 
 #include <poll.h>
 #include <pthread.h>

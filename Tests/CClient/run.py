@@ -155,6 +155,19 @@ def test_tls(dqlite):
     assert "libssl.so" in run("readelf", "-d", "with-tls/lib/libdqlite-client.so")
 
 
+def test_initializers():
+    """A program that uses no deprecated field gets no warning."""
+    print("initializers of messages")
+    folder = BINDINGS / "include"
+    text = "".join(header.read_text() for header in folder.glob("dqlite/*.h"))
+    messages = re.findall(r"^struct +(\w+)\n\{.*?^#define (\w+__INIT)", text, re.M | re.S)
+    assert ("Dqlite__Request", "DQLITE__REQUEST__INIT") in messages
+    lines = [f"{name} the_{name} = {initializer};\n" for name, initializer in messages]
+    pathlib.Path("messages.c").write_text("".join(["#include <CDqliteProtocol.h>\n", *lines]))
+    for compiler in "cc", "clang":
+        run(compiler, *WARNINGS, "-fsyntax-only", "-I", folder, "messages.c")
+
+
 def test_installation():
     """Installs the library, and returns the flags for programs that use it."""
     print("installation")
@@ -242,6 +255,7 @@ def main():
         if python:
             test_other_languages(dqlite, python[0])
         else:
+            test_initializers()
             test_with_sanitizers(dqlite)
             test_tls(dqlite)
             test_examples(dqlite, test_installation())

@@ -634,32 +634,32 @@ struct  Dqlite__ClusterRequest
   /*
    * Stands for RaiseVersionRequest.
    */
-  protobuf_c_boolean raise_version PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean raise_version; /* deprecated */
   /*
    * Stands for VerifyRequest.
    */
-  protobuf_c_boolean reports_copy PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean reports_copy; /* deprecated */
   /*
    * With `reports_copy`: the `index` of VerifyRequest.
    */
-  uint64_t copy_index PROTOBUF_C__DEPRECATED;
+  uint64_t copy_index; /* deprecated */
   /*
    * With `reports_copy`: `reads_pages` of VerifyRequest.
    */
-  protobuf_c_boolean reads_pages PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean reads_pages; /* deprecated */
   /*
    * Stands for ListDatabasesRequest.
    */
-  protobuf_c_boolean lists_databases PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean lists_databases; /* deprecated */
   /*
    * Stands for StatusRequest.
    */
-  protobuf_c_boolean reports_status PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean reports_status; /* deprecated */
   /*
    * One piece stands for UploadRequest.
    */
-  size_t n_uploads PROTOBUF_C__DEPRECATED;
-  Dqlite__Upload **uploads PROTOBUF_C__DEPRECATED;
+  size_t n_uploads; /* deprecated */
+  Dqlite__Upload **uploads; /* deprecated */
 };
 #define DQLITE__CLUSTER_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_request__descriptor) \
@@ -1106,30 +1106,30 @@ struct  Dqlite__ServersResponse
   /*
    * Deprecated. For `raise_version`: the version of the cluster. Zero if the node is too old to raise it.
    */
-  uint64_t version PROTOBUF_C__DEPRECATED;
+  uint64_t version; /* deprecated */
   /*
    * Deprecated. For `reports_copy`: one report, or none if the node is too old for it.
    */
-  size_t n_copies PROTOBUF_C__DEPRECATED;
-  Dqlite__CopyReport **copies PROTOBUF_C__DEPRECATED;
+  size_t n_copies; /* deprecated */
+  Dqlite__CopyReport **copies; /* deprecated */
   /*
    * Deprecated. For `lists_databases`: whether the node is new enough for it.
    */
-  protobuf_c_boolean lists_databases PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean lists_databases; /* deprecated */
   /*
    * Deprecated. For `lists_databases`: the names.
    */
-  size_t n_databases PROTOBUF_C__DEPRECATED;
-  char **databases PROTOBUF_C__DEPRECATED;
+  size_t n_databases; /* deprecated */
+  char **databases; /* deprecated */
   /*
    * Deprecated. For `reports_status`: one report, or none if the node is too old for it.
    */
-  size_t n_reports PROTOBUF_C__DEPRECATED;
-  Dqlite__NodeReport **reports PROTOBUF_C__DEPRECATED;
+  size_t n_reports; /* deprecated */
+  Dqlite__NodeReport **reports; /* deprecated */
   /*
    * Deprecated. For `uploads`: whether the node is new enough for it.
    */
-  protobuf_c_boolean accepts_upload PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean accepts_upload; /* deprecated */
 };
 #define DQLITE__SERVERS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__servers_response__descriptor) \
@@ -1637,11 +1637,11 @@ struct  Dqlite__DatabaseResponse
   /*
    * Deprecated. Stands for FEATURE_SHARED_CONNECTIONS.
    */
-  protobuf_c_boolean shares_connections PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean shares_connections; /* deprecated */
   /*
    * Deprecated. Stands for FEATURE_LOCAL_READS, and says that the node knows `awaits_change` of Request.
    */
-  protobuf_c_boolean serves_local_reads PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean serves_local_reads; /* deprecated */
   /*
    * The features of the node.
    */

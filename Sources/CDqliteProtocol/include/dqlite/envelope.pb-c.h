@@ -162,7 +162,7 @@ struct  Dqlite__Request
    * Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this `after`
    * and the exactly-once numbers of the envelope.
    */
-  uint64_t resolve_after PROTOBUF_C__DEPRECATED;
+  uint64_t resolve_after; /* deprecated */
   /*
    * Ignored.
    */
@@ -188,7 +188,7 @@ struct  Dqlite__Request
   /*
    * Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
    */
-  protobuf_c_boolean awaits_change PROTOBUF_C__DEPRECATED;
+  protobuf_c_boolean awaits_change; /* deprecated */
   /*
    * While the session's transaction holds the write lock, the response may show earlier transactions that are not
    * committed yet. Act on it only after a later request of the session without this field, such as COMMIT or ROLLBACK,
