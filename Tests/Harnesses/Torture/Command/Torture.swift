@@ -34,7 +34,7 @@ struct Torture: AsyncParsableCommand {
     var damage = Set(Damage.Way.allCases)
     @Flag(help: "Omit the client that tries to stall, crash, or fill the nodes.") var withoutHostileClient = false
     @Flag(help: "Encrypt all connections.") var tls = false
-    @Option(help: "The folder for the history of a failed run.") var output = "."
+    @Option(help: "The folder for the history and the logs of a failed run.") var output = "."
     @Flag(help: "Print each fault.") var verbose = false
     @Option(help: "The lowest level of the nodes' log messages; see `dqlite node --help`.") var logLevel = "notice"
     @Flag(help: "Keep the nodes' directories and logs.") var keep = false
@@ -134,8 +134,14 @@ struct Torture: AsyncParsableCommand {
         guard report.violations.isEmpty else {
             let file = URL(filePath: self.output).appending(path: "torture-\(self.seed).txt")
             try report.write(to: file)
+            // The failure may never occur again, and only the logs say what the nodes were doing.
+            for log in (1...self.nodes).map({ "node\($0).log" }) {
+                try Data(contentsOf: directory.appending(path: log))
+                    .write(to: URL(filePath: self.output).appending(path: "torture-\(self.seed)-\(log)"))
+            }
             printLine("FAILED: the cluster violated its guarantees (see above)")
             printLine("All violations, faults, and operations are in \(file.path(percentEncoded: false))")
+            printLine("The nodes' logs are beside that file.")
             self.printRepetition(command)
             if !self.keep { try? FileManager.default.removeItem(at: directory) }
             throw ExitCode.failure
