@@ -55,8 +55,11 @@ class Link:
     def send(self, target: socket.socket, pieces: "queue.Queue[tuple[float, bytes]]") -> None:
         with contextlib.suppress(OSError):
             due, piece = pieces.get()
+            arrival = due
             while piece:
-                if (pause := max(0, due - time.monotonic()) + len(piece) / self.rate) > 0:
+                # On a busy machine, each sleep ends late. That must not add up to a lower rate.
+                arrival = max(arrival, due) + len(piece) / self.rate
+                if (pause := arrival - time.monotonic()) > 0:
                     time.sleep(pause)
                 target.sendall(piece)
                 due, piece = pieces.get()
