@@ -50,5 +50,5 @@ struct EntryWindow: Sendable {
 
 extension Entry {
     /// The size that counts toward limits, in bytes: the data and an allowance for the other fields.
-    var size: Int { self.data.count + 16 }
+    package var size: Int { self.data.count + 16 }
 }

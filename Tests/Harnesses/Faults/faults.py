@@ -35,6 +35,11 @@ def leave_behind(cluster: Cluster, leader: Node) -> Node:
     return late
 
 
+def is_current(cluster: Cluster, node: Node) -> bool:
+    (lag,) = [member.get("lag") for member in cluster.status()["members"] if member["address"] == node.address]
+    return lag is not None and lag < 10
+
+
 def frozen_sender(dqlite: str) -> str:
     with running(dqlite, 4, SMALL_LOG, is_faulty=True) as cluster:
         leader = cluster.leader()
@@ -138,16 +143,29 @@ def busy_snapshot(dqlite: str) -> str:
                 written[0] += 1
                 done.wait(due - time.monotonic())
 
-        def is_current() -> bool:
-            lags = [member.get("lag") for member in cluster.status()["members"] if member["address"] == late.address]
-            return "Installed a snapshot" in late.log and lags[0] is not None and lags[0] < 10
-
         writer = spawn(write)
-        seconds = wait_until(is_current)
+        seconds = wait_until(lambda: "Installed a snapshot" in late.log and is_current(cluster, late))
         done.set()
         writer.join()
         snapshots = late.log.count("Receiving a snapshot")
         return f"caught up after {seconds:.0f} s and {snapshots} snapshots, while a client wrote {written[0]} MB"
+
+
+def distant_member(dqlite: str) -> str:
+    with running(dqlite, is_faulty=True) as cluster:
+        leader = cluster.leader()
+        late, session = cluster.others(leader)[0], Session(leader.port)
+        fill(leader, 0)
+        late.local.kill()
+        # Several of these entries fit into one message.
+        for _ in range(2000):
+            session.run("INSERT INTO t VALUES (randomblob(50000))")
+        for node in cluster.nodes:
+            node.link.delay = 0.05
+        start = time.monotonic()
+        cluster.start(late)
+        wait_until(lambda: is_current(cluster, late))
+        return f"caught up on 100 MB after {time.monotonic() - start:.0f} s, with round trips of 100 ms"
 
 
 def round_trips(dqlite: str) -> str:
@@ -173,6 +191,6 @@ if __name__ == "__main__":
     if len(sys.argv) < 2:
         sys.exit(__doc__)
     disks = full_disk, follower_cannot_apply, full_followers, hung_disk
-    for scenario in frozen_sender, *disks, slow_link, busy_snapshot, round_trips:
+    for scenario in frozen_sender, *disks, slow_link, busy_snapshot, distant_member, round_trips:
         if scenario.__name__ in sys.argv[2:] or len(sys.argv) == 2:
             print(f"{scenario.__name__}: {scenario(sys.argv[1])}", flush=True)

@@ -91,8 +91,18 @@ struct LogReader: RaftLogReader {
     func term(at index: LogIndex) -> Term? { self.log.term(of: index) }
 
     func entries(in range: Range<LogIndex>, maximumSize: Int) -> [Entry] {
-        guard !range.isEmpty else { return [] }
-        // If the entries are damaged, the log stops and reports that itself.
-        return (try? self.log.entries(in: range.lowerBound...range.upperBound.previous, maximumSize: maximumSize)) ?? []
+        var (found, next, room) = ([Entry](), range.lowerBound, maximumSize)
+        // The log reads only a small part of a segment at a time. If that is damaged, it stops and reports that itself.
+        while next < range.upperBound, found.isEmpty || room > 0,
+            let part = try? self.log.entries(in: next...range.upperBound.previous, maximumSize: room), !part.isEmpty
+        {
+            for entry in part {
+                room -= entry.size
+                if room < 0, !found.isEmpty { return found }
+                found.append(entry)
+                next = entry.index.next
+            }
+        }
+        return found
     }
 }

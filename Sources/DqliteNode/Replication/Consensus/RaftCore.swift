@@ -204,7 +204,7 @@ package struct RaftCore: Sendable {
     // Ticks and catching up.
 
     private var nextTick: MonotonicInstant
-    private var pace = CatchUpPace()
+    private var pace: CatchUpPace
     /// The size of the entries that were proposed since a lagging member last got entries from the disk, in bytes.
     var proposedSize = 0
     var lastTransferBecauseFull: MonotonicInstant?
@@ -236,6 +236,7 @@ package struct RaftCore: Sendable {
         self.settings = settings
         self.storage = RaftStorage(maximumBatchSize: settings.maximumBatchSize)
         self.nextTick = now + settings.raft.tickInterval
+        self.pace = CatchUpPace(messageSize: settings.raft.maximumCatchUpSize)
     }
 
     // MARK: Events

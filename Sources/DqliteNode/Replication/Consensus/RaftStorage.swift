@@ -17,7 +17,7 @@ package struct RaftStorage: Sendable {
         /// The approximate number of bytes that the step adds to the log.
         var size: Int {
             guard case .append(let entries, _) = self else { return 0 }
-            return entries.reduce(0) { $0 + $1.data.count + 16 }
+            return entries.reduce(0) { $0 + $1.size }
         }
     }
 
@@ -73,7 +73,7 @@ package struct RaftStorage: Sendable {
     private func batchCount(of entries: [Entry]) -> Int {
         var size = 0
         let count = entries.prefix { entry in
-            size += entry.data.count + 16
+            size += entry.size
             return size <= self.maximumBatchSize
         }.count
         return max(1, min(count, self.maximumCount))
