@@ -86,10 +86,9 @@ final class Member: Sendable {
         delegate.olderVoters = OlderVoters(
             peers: peers, transport: transport, tasks: self.tasks, segmentSize: configuration.storage.logSegmentSize)
         let driver = RaftDriver(
-            id: NodeID(node.id),
-            settings: RaftCore.Settings(raft: configuration.raft, commitTimeout: configuration.consensus.commitTimeout),
-            log: log, start: start, engines: data.engines, newest: surroundings.watchers.newest, transport: transport,
-            delegate: delegate, logger: logger)
+            id: NodeID(node.id), settings: RaftCore.Settings(configuration), log: log, start: start,
+            engines: data.engines, newest: surroundings.watchers.newest, transport: transport, delegate: delegate,
+            logger: logger)
         let member = Membership(
             driver: driver, greeter: greeter, transport: transport, peers: peers, state: state,
             failureDomain: configuration.failureDomain)

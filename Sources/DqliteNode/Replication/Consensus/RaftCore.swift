@@ -37,6 +37,12 @@ package struct RaftCore: Sendable {
             self.commitTimeout = commitTimeout
         }
 
+        init(_ configuration: DqliteNodeConfiguration) {
+            self.init(raft: configuration.raft, commitTimeout: configuration.consensus.commitTimeout)
+            // A batch never spans files, and a nearly full disk has no space for a file that is larger than usual.
+            self.maximumBatchSize = min(self.maximumBatchSize, configuration.storage.logSegmentSize / 4)
+        }
+
         /// The space below which a node reports that its log or its database files cannot grow.
         var fullSpace: Int { self.lowSpace / 16 }
 
