@@ -195,7 +195,7 @@ public final class DqliteNode: Service {
                 self.member.withLock { $0 = nil }
                 self.clients.withLock { $0 = nil }
                 await self.shutDown(socket, connections)
-                if member.state.current.failure == nil { await member.backup.storeChanges(within: .seconds(5)) }
+                if member.state.current.failure == nil { await member.backup.status.storeChanges(within: .seconds(5)) }
             }
             await Self.end(member)
             self.replacement.remember(member.driver.view.configuration)

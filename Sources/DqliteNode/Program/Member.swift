@@ -102,7 +102,8 @@ final class Member: Sendable {
             promise: configuration.promise, resolvesHosts: configuration.dial == nil)
         self.backup = BackupKeeper(member: member, data: data, settings: configuration.continuousBackup)
         self.changes = MemberChanges(
-            member: member, consensus: configuration.consensus, work: surroundings.watchers.work, backup: self.backup)
+            member: member, consensus: configuration.consensus, work: surroundings.watchers.work,
+            backup: self.backup.status)
         self.versions = VersionRaiser(member: member, delay: configuration.consensus.upgradeDelay)
         self.transfers = CopyTransfers(member: member, data: data, repairs: DatabaseRepairs())
         self.copies = CopyWatch(member: member, data: data, repairs: self.transfers.repairs)
@@ -130,12 +131,8 @@ final class Member: Sendable {
     private func makeEngine(applied: LogIndex) throws -> Engine {
         var configuration = self.configuration.engine(of: self.driver.id, in: self.directory.databases)
         configuration.checksumDirectory = self.directory.checksums
-        configuration.recordsChanges = self.configuration.continuousBackup.isEnabled
         configuration.definitions = try self.surroundings.definitions.get()
         configuration.nodeName = "node \(self.driver.id) at \(self.membership.address)"
-        configuration.slowStatement = min(self.configuration.storage.slowStatement, .seconds(365 * 86_400))
-        // An ID from another member, or from before a restart, must not name a session of this engine.
-        configuration.sessionNumberBase = .random(in: (1 << 44)..<(15 << 44))
         #if PlantedDefects
             configuration.defects = PlantedDefect.current?.ofEngine ?? []
         #endif

@@ -106,7 +106,7 @@ struct ContinuousBackupTests {
                 try await client.write(1...1)
                 let member = try #require(cluster.node(try await cluster.leader())?.member.withLock { $0 })
                 try await BackupSite.wait {
-                    await member.backup.storeChanges(within: .seconds(5))
+                    await member.backup.status.storeChanges(within: .seconds(5))
                     return try await cluster.backup().lagMilliseconds == 0
                 }
                 let bases = try await site.objects(in: "bases")
@@ -144,12 +144,12 @@ struct ContinuousBackupTests {
                         let query = DqliteQuery(unsafeSQL: sql.replacing("NUMBER", with: "\(number + 1)"))
                         try await client.database(named: name).execute(query)
                     }
-                    await member.backup.storeChanges(within: .seconds(60))
+                    await member.backup.status.storeChanges(within: .seconds(60))
                     #expect(site.requests.count { $0.method == "put" } == before + 1)
                 }
                 try await BackupSite.wait { site.requests.count { $0.method == "list" } == 2 }
                 let count = site.requests.count
-                for _ in 0..<360 { await member.backup.storeChanges(within: .seconds(60)) }
+                for _ in 0..<360 { await member.backup.status.storeChanges(within: .seconds(60)) }
                 #expect(site.requests.count == count)
 
                 try await DqliteBackupReader(site.settings).restoreAll(to: site.path + "/all")

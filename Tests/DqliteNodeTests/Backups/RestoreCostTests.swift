@@ -70,7 +70,7 @@ struct RestoreCostTests {
                     let query = DqliteQuery(unsafeSQL: sql.replacing("NUMBER", with: "\(number)"))
                     try await client.database(named: "tenant-\(number)").execute(query)
                 }
-                await cluster.node(1)?.member.withLock { $0 }?.backup.storeChanges(within: .seconds(60))
+                await cluster.node(1)?.member.withLock { $0 }?.backup.status.storeChanges(within: .seconds(60))
             }
             try await store("CREATE TABLE t AS SELECT 0 AS a")
             try await body({ for _ in 0..<$0 { try await store("UPDATE t SET a = a + NUMBER") } }, cluster)

@@ -49,7 +49,7 @@ struct StoredBackupTests {
             } _: { cluster, client in
                 func store() async throws {
                     try await Task.sleep(for: .milliseconds(300))
-                    await cluster.node(1)?.member.withLock { $0 }?.backup.storeChanges(within: .seconds(60))
+                    await cluster.node(1)?.member.withLock { $0 }?.backup.status.storeChanges(within: .seconds(60))
                 }
                 try await cluster.waitForBackup()
                 try await client.database(named: "Café").execute("CREATE TABLE t AS SELECT 'small' AS a")

@@ -27,6 +27,10 @@ extension DqliteNodeConfiguration {
         engine.maximumStatementMemory = self.storage.maximumStatementMemory
         engine.maximumConnectionMemory = self.storage.maximumConnectionMemory
         engine.maximumTemporarySize = self.storage.maximumTemporarySize
+        engine.recordsChanges = self.continuousBackup.isEnabled
+        engine.slowStatement = min(self.storage.slowStatement, .seconds(365 * 86_400))
+        // An ID from another member, or from before a restart, must not name a session of this engine.
+        engine.sessionNumberBase = .random(in: (1 << 44)..<(15 << 44))
         // A checkpoint delays the syncs of the log, which a majority hides only if each node has its own moment. The
         // golden ratio keeps the shares of small IDs far apart.
         let share = 1 - Double((id.rawValue &* 0x9e37_79b9_7f4a_7c15) >> 48) / Double(4 << 16)

@@ -13,7 +13,7 @@ struct MemberChanges: Sendable {
     let consensus: DqliteNodeConfiguration.Consensus
     /// This work stops before a transfer, and the backup stores its last changes.
     let work: LeaderWork
-    let backup: BackupKeeper
+    let backup: Watchers<BackupStatus>
 
     /// Makes a change that a client has requested.
     func make(_ change: ClusterChange) async throws(EngineError) {

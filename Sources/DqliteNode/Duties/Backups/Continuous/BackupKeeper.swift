@@ -47,23 +47,6 @@ struct BackupKeeper: Sendable {
         }
     }
 
-    /// Stores the newest changes now, if this member is responsible for them and its storage works.
-    ///
-    /// A member that has just restarted knows only the pages that have changed since. If the storage lacked earlier
-    /// changes, it would have to store whole databases as the next leader.
-    func storeChanges(within limit: Duration) async {
-        var request = 0
-        self.status.change { status in
-            status.requested += 1
-            request = status.requested
-        }
-        _ = try? await self.status.wait(
-            until: { [request] in
-                $0.served >= request || !$0.isLeading || $0.errors[.rounds] != nil || $0.conflict != nil
-            },
-            atMost: limit)
-    }
-
     /// Stores the changes of each term in which this member is the leader. Runs until the task is canceled.
     func run(with storage: any DqliteBackupStorage) async throws {
         self.logSettings()

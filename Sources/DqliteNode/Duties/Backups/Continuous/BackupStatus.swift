@@ -23,6 +23,25 @@ struct BackupStatus: Equatable, Sendable {
     func mayLackChanges(of engine: Engine) -> Bool { self.storedIndex.map { $0 < engine.newestChange } ?? true }
 }
 
+extension Watchers<BackupStatus> {
+    /// Stores the newest changes now, if this member is responsible for them and its storage works.
+    ///
+    /// A member that has just restarted knows only the pages that have changed since. If the storage lacked earlier
+    /// changes, it would have to store whole databases as the next leader.
+    func storeChanges(within limit: Duration) async {
+        var request = 0
+        self.change { status in
+            status.requested += 1
+            request = status.requested
+        }
+        _ = try? await self.wait(
+            until: { [request] in
+                $0.served >= request || !$0.isLeading || $0.errors[.rounds] != nil || $0.conflict != nil
+            },
+            atMost: limit)
+    }
+}
+
 extension DqliteNodeConfiguration.ContinuousBackup {
     /// The age of a missing change above which the backup is behind.
     var tolerableLag: Duration { self.interval * 5 + .seconds(10) }
