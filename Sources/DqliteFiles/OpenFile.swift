@@ -132,6 +132,16 @@ package final class OpenFile: Sendable {
         try self.write(buffers: [bytes], at: offset)
     }
 
+    /// Writes at the end of a file with the mode ``Mode/append``, even if other processes do so too.
+    package func append(_ bytes: [UInt8]) throws(FileError) {
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            let count = try checked(.write, self.path) { rest.withUnsafeBytes { systemWrite(self.descriptor, $0) } }
+            guard count > 0 else { throw FileError(.write, file: self.path, code: ENOSPC) }
+            rest.removeFirst(count)
+        }
+    }
+
     /// Writes the buffers one after another.
     package func write(buffers: [UnsafeRawBufferPointer], at offset: Int) throws(FileError) {
         var vectors = buffers.filter { $0.count > 0 }.map {
@@ -232,7 +242,11 @@ func checked<Value: SignedInteger>(
     }
 }
 
-/// Inside of ``OpenFile``, the name `read` refers to its method.
+/// Inside of ``OpenFile``, the names `read` and `write` refer to its methods.
 private func systemRead(_ descriptor: CInt, _ memory: UnsafeMutableRawPointer, _ count: Int) -> Int {
     read(descriptor, memory, count)
+}
+
+private func systemWrite(_ descriptor: CInt, _ bytes: UnsafeRawBufferPointer) -> Int {
+    write(descriptor, bytes.baseAddress, bytes.count)
 }

@@ -36,5 +36,5 @@ struct HistoryFile {
     }
 
     /// Adds a line immediately, so that shells that run at the same time keep each other's lines.
-    func append(_ line: String) { _ = try? StandardStreams.output(Array((line + "\n").utf8), to: self.file.descriptor) }
+    func append(_ line: String) { try? self.file.append(Array((line + "\n").utf8)) }
 }
