@@ -103,10 +103,8 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func settings() throws -> DqliteNodeConfiguration.ContinuousBackup {
-        let file =
-            try CommandSettings.path(flag: self.settingsFile).flatMap {
-                $0.isEmpty ? nil : try CommandSettings(file: $0)
-            } ?? CommandSettings()
+        let path = CommandSettings.path(flag: self.settingsFile)
+        let file = try path.map { try CommandSettings(file: $0) } ?? CommandSettings()
         var settings = try self.storage.node(file: file.backupVariables, with: [.backupTo]).continuousBackup
         settings.location = self.from ?? settings.location
         guard settings.location != nil else { throw ValidationError("Specify the location of the backup with --from.") }

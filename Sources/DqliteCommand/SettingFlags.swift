@@ -98,6 +98,6 @@ extension SettingFlags where Group == TLSSettings {
 extension CommandSettings {
     /// Returns the path of the settings file that a flag or the environment names, or `nil` if there is none.
     static func path(flag: String?) -> String? {
-        flag ?? NodeCommand.environment[Self.variable].flatMap { $0.isEmpty ? nil : $0 }
+        (flag ?? NodeCommand.environment[Self.variable]).flatMap { $0.isEmpty ? nil : $0 }
     }
 }

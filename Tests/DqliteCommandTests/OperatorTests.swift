@@ -65,6 +65,7 @@ struct OperatorTests {
             let list = variable + #"database list --members "$2""#
             let port = LoopbackPort.unassigned()
             #expect(try await run("DQLITE_MEMBERS=127.0.0.1:\(port)", list) == Node.Ended(output: "shop\n"))
+            #expect(try await run("nonsense", list + " --settings-file ''") == Node.Ended(output: "shop\n"))
             let ignored = try await run("nonsense", list)
             #expect(ignored.output == "shop\n" && ignored.errors.hasPrefix("Warning: ignoring DQLITE_SETTINGS_FILE"))
             #expect(try await run(members, variable + "verify --data-dir /missing").errors.contains("/missing"))
