@@ -1,7 +1,7 @@
 package import DqliteRaft
 
 /// Orders the commands of all databases, makes them durable, and reports when they are committed. The engine asks its
-/// node only through this protocol.
+/// node through this protocol, except for ``EngineConfiguration/callerMayRunSQL``.
 ///
 /// All methods may be called from any thread. They do not block or call the engine, unless they say so.
 package protocol Replicator: AnyObject, Sendable {
