@@ -34,7 +34,26 @@ extension DqliteDatabase {
         _ observation: DqliteObservation<Value>, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) -> DqliteObservation<Value> {
         var observation = observation
-        observation.prepare = { if self.isMigrating { try await self.awaitMigrations(options, file, line) } }
+        observation.prepare = {
+            // A migration can outlast any timeout, for example while it waits for the rest of a deployment.
+            while self.isMigrating {
+                do throws(DqliteError) { return try await self.awaitMigrations(options, file, line) } catch {
+                    if Task.isCancelled { throw error }
+                    if await self.lacksLeader(), self.isMigrating { throw error }
+                }
+            }
+        }
         return observation
+    }
+
+    /// Returns `true` if no leader serves this database within the time that a failover can take.
+    private func lacksLeader() async -> Bool {
+        do {
+            let options = DqliteCallOptions(timeout: .seconds(4))
+            _ = try await self.client.onLeader.value("SELECT 1", as: Int.self, options: options)
+            return false
+        } catch {
+            return error.code != .cancelled && error.code != .clientIsShutDown
+        }
     }
 }

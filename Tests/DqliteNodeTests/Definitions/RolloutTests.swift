@@ -200,6 +200,41 @@ import Testing
         }
     }
 
+    @Test(arguments: [false, true]) func liveQueryAwaitsMigrationsWhileALeaderAnswers(isCutOff: Bool) async throws {
+        try await DqliteTestCluster.withDatabases(configure: Self.configure(1)) { cluster in
+            try await cluster.start(4, role: .standby)
+            try await cluster.database(4).waitUntilReady()
+            let sql = "CREATE TABLE t (a COLLATE backward); INSERT INTO t VALUES (7)"
+            let result = Mutex<Result<Int, any Error>?>(nil)
+            async let standby: Void = cluster.deploy(
+                to: [4], migrations: DqliteMigrations([DqliteMigration("1", sql: sql)]), configure: Self.configure(3)
+            ) { database in
+                do {
+                    for try await value in database.observe({ try await $0.value("SELECT a FROM t", as: Int.self) }) {
+                        return result.withLock { $0 = .success(value) }
+                    }
+                } catch {
+                    result.withLock { $0 = .failure(error) }
+                }
+            }
+            // The operator takes longer than any timeout.
+            try await Task.sleep(for: .seconds(12))
+            #expect(result.withLock { $0 == nil })
+            if isCutOff {
+                cluster.disconnect(4)
+                try await eventually { result.withLock { $0 != nil } }
+                cluster.reconnect(4)
+            }
+            try await cluster.deploy(to: [1, 2, 3], configure: Self.configure(3))
+            try await standby
+            try await eventually { result.withLock { $0 != nil } }
+            switch try #require(result.withLock { $0 }) {
+            case .success(let value): #expect(value == 7 && !isCutOff)
+            case .failure(let error): #expect(isCutOff && (error as? DqliteError)?.code == .noLeader, "\(error)")
+            }
+        }
+    }
+
     @Test(arguments: [
         (DqliteDeclaration.function("FOLD", ["TEXT"], "TEXT?", isInIndex: true), ""), (.collation("sorted"), ""),
         (.aggregate("squares", ["ANY"], "INTEGER"), ""), (.function("hex", ["BLOB"], "TEXT"), ""),
