@@ -20,7 +20,17 @@ struct EmbeddingTests {
         typealias OutboundIn = ByteBuffer
 
         private func inverted(_ bytes: ByteBuffer) -> NIOAny {
-            NIOAny(ByteBuffer(bytes: bytes.readableBytesView.map(~)))
+            var bytes = bytes
+            // Without optimization, a generic loop over the bytes would cost more than the nodes do.
+            bytes.withUnsafeMutableReadableBytes { memory in
+                guard var byte = memory.baseAddress?.assumingMemoryBound(to: UInt8.self) else { return }
+                let end = byte + memory.count
+                while byte < end {
+                    byte.pointee ^= 0xff
+                    byte += 1
+                }
+            }
+            return NIOAny(bytes)
         }
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
