@@ -3,9 +3,12 @@ import Crowd
 import Dqlite
 import DqliteTesting
 import MetricsTestKit
+import TestTraits
 import Testing
 
 /// More writes than a database can run. Each holds the lock for 20 ms, and has a timeout of 2 seconds.
+///
+/// In real time, the machine decides how many calls succeed. The stored rows must still agree with their outcomes.
 @Suite(.timeLimit(.minutes(3)), .serialized)
 struct OverloadTests {
     private func withCrowd(_ body: (Crowd, DqliteDatabase) async throws -> Void) async throws {
@@ -21,6 +24,7 @@ struct OverloadTests {
             // The first third fills the queue. At 150 calls per second, each turn would meet a call of the same copy.
             let calls = try await crowd.run(0..<1800, interval: .seconds(1) / 127)
             #expect(try await crowd.contradiction(of: calls) == nil)
+            guard isTimeSimulated else { return }
             let late = calls[600...]
             let successes = late.filter { $0.error == nil }
             #expect(successes.count > late.count * 50 / 127 * 7 / 10)
@@ -49,18 +53,23 @@ struct OverloadTests {
 
     @Test func burstThatDrainsInTimeSucceeds() async throws {
         try await self.withCrowd { crowd, _ throws in
-            #expect(try await crowd.run(0..<75, interval: .zero).compactMap(\.error).isEmpty)
+            let calls = try await crowd.run(0..<75, interval: .zero)
+            #expect(try await crowd.contradiction(of: calls) == nil)
+            if isTimeSimulated { #expect(calls.compactMap(\.error).isEmpty) }
         }
     }
 
     @Test func writersBehindALongTransactionKeepTheirOrder() async throws {
         try await self.withCrowd { _, database in
             try await database.execute("CREATE TABLE arrival (number)")
+            let options = isTimeSimulated ? .defaults : DqliteCallOptions(timeout: .seconds(120))
             try await withThrowingDiscardingTaskGroup { group in
                 group.addTask { try await database.write { _ in try await Task.sleep(for: .seconds(4)) } }
                 for number in 0..<300 {
                     try await Task.sleep(for: .milliseconds(10))
-                    group.addTask { try await database.execute("INSERT INTO arrival VALUES (\(number))") }
+                    group.addTask {
+                        try await database.execute("INSERT INTO arrival VALUES (\(number))", options: options)
+                    }
                 }
             }
             // Up to 64 calls are on their way at a time, in different sessions.
