@@ -64,7 +64,7 @@ struct DataDirectoryTests {
     @Test func reportsFailedSyncOfItsName() throws {
         try withTemporaryDirectory { path in
             let error = try #require(throws: DqliteNodeError.self) {
-                try DataDirectory(path: path + "/data") { _ in throw POSIXError(.EIO) }
+                try DataDirectory(path: path + "/data") { throw FileError(.sync, file: $0, code: EIO) }
             }
             #expect(error.code == .dataDirectory)
         }
@@ -75,7 +75,7 @@ struct DataDirectoryTests {
         try withTemporaryDirectory { path in
             try #require(mkdir(path + "/data", 0o700) == 0 && chmod(path, 0o500) == 0)
             defer { chmod(path, 0o700) }
-            let directory = try? DataDirectory(path: path + "/data") { _ in throw POSIXError(.EINVAL) }
+            let directory = try? DataDirectory(path: path + "/data") { throw FileError(.sync, file: $0, code: EINVAL) }
             // Root can change any folder.
             #expect((directory != nil) == (geteuid() != 0))
         }
