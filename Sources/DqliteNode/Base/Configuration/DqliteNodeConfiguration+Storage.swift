@@ -27,7 +27,6 @@ extension DqliteNodeConfiguration {
         engine.maximumStatementMemory = self.storage.maximumStatementMemory
         engine.maximumConnectionMemory = self.storage.maximumConnectionMemory
         engine.maximumTemporarySize = self.storage.maximumTemporarySize
-        engine.recordsChanges = self.continuousBackup.isEnabled
         engine.slowStatement = min(self.storage.slowStatement, .seconds(365 * 86_400))
         // An ID from another member, or from before a restart, must not name a session of this engine.
         engine.sessionNumberBase = .random(in: (1 << 44)..<(15 << 44))
