@@ -35,25 +35,22 @@ extension DqliteDatabase {
     ) -> DqliteObservation<Value> {
         var observation = observation
         observation.prepare = {
-            // A migration can outlast any timeout, for example while it waits for the rest of a deployment.
-            while self.isMigrating {
-                do throws(DqliteError) { return try await self.awaitMigrations(options, file, line) } catch {
-                    if Task.isCancelled { throw error }
-                    if await self.lacksLeader(), self.isMigrating { throw error }
-                }
-            }
+            guard self.isMigrating else { return }
+            let standIn = self.client.observe("SELECT 1", options: options, file: file, line: line)
+            try await self.awaitMigrations(during: standIn)
         }
         return observation
     }
 
-    /// Returns `true` if no leader serves this database within the time that a failover can take.
-    private func lacksLeader() async -> Bool {
-        do {
-            let options = DqliteCallOptions(timeout: .seconds(4))
-            _ = try await self.client.onLeader.value("SELECT 1", as: Int.self, options: options)
-            return false
-        } catch {
-            return error.code != .cancelled && error.code != .clientIsShutDown
+    /// Waits for the migrations, which can outlast any timeout, for example during a deployment. A live query that
+    /// needs no table runs meanwhile, so the wait fails exactly when a live query would.
+    private func awaitMigrations(during standIn: DqliteObservation<[DqliteRow]>) async throws {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { _ = await self.awaitEndOfStart() }
+            group.addTask { for try await _ in standIn {} }
+            defer { group.cancelAll() }
+            try await group.next()
         }
+        try Task.checkCancellation()
     }
 }

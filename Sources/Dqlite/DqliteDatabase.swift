@@ -317,11 +317,14 @@ extension DqliteDatabase: DqliteQueryable {
     /// Whether a call would run before the migrations.
     var isMigrating: Bool { !self.migrations.migrations.isEmpty && !self.readiness.isReady }
 
+    /// Waits until the migrations are applied or the database has stopped, which the next call then reports. Returns
+    /// `false` if the task is canceled first.
+    func awaitEndOfStart() async -> Bool { (try? await self.readiness.wait()) != nil || !Task.isCancelled }
+
     /// Waits until the migrations are applied, but no longer than the timeout of a call.
     func awaitMigrations(_ options: DqliteCallOptions, _ file: String, _ line: Int) async throws(DqliteError) {
         let hasEnded = await withTaskGroup(of: Bool.self) { group in
-            // If the database has stopped, the call itself reports that.
-            group.addTask { (try? await self.readiness.wait()) != nil || !Task.isCancelled }
+            group.addTask { await self.awaitEndOfStart() }
             group.addTask {
                 let timeout = options.timeout ?? self.configuration.callTimeout
                 // A longer time could overflow.

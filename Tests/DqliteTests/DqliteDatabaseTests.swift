@@ -72,6 +72,40 @@ struct DqliteDatabaseTests {
         }
     }
 
+    /// Returns the first result of a live query that needs the migrations, or `nil` if it ends without one.
+    private static func firstCount(in database: DqliteDatabase, timeout: Duration) async throws -> Int? {
+        let counts = database.observe(options: DqliteCallOptions(timeout: timeout)) {
+            try await $0.value("SELECT count(*) FROM book", as: Int.self)
+        }
+        for try await count in counts { return count }
+        return nil
+    }
+
+    /// One of three nodes has no leader, so its live query ends with the database.
+    @Test(arguments: [1, 3]) func liveQueryThatPrecedesTheStartFollowsTheMigrations(nodes: Int) async throws {
+        try await withTemporaryDirectoryAsync { path in
+            let addresses = Self.freeAddresses(3)
+            let members = (0..<nodes).map { index in
+                Self.database(.init(members: addresses, address: addresses[index], dataDirectory: "\(path)/\(index)"))
+            }
+            let queries = members.map { member in
+                Task { try await Self.firstCount(in: member, timeout: .seconds(60)) }
+            }
+            let error = await #expect(throws: DqliteError.self) {
+                try await Self.firstCount(in: members[0], timeout: .seconds(1))
+            }
+            #expect(error?.code == .noLeader)
+            try await Self.run(members) {
+                try await eventually { members[0].status != nil }
+                if nodes == 3 { for query in queries { _ = await query.result } }
+            }
+            for query in queries {
+                let count = try await query.value
+                #expect(count == (nodes == 3 ? 0 : nil))
+            }
+        }
+    }
+
     @Test func everyNodeSavesBackups() async throws {
         try await withTemporaryDirectoryAsync { path in
             let addresses = Self.freeAddresses(3)

@@ -200,31 +200,38 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func liveQueryAwaitsMigrationsWhileALeaderAnswers(isCutOff: Bool) async throws {
+    /// The migrations take longer than the timeout of 20 seconds. Only the length of an outage counts, not its time.
+    @Test(arguments: [(0..<0, false), (17..<29, false), (1..<31, true)])
+    func liveQueryAwaitsMigrationsUnlessItIsCutOff(outage: Range<Int>, isCutOff: Bool) async throws {
         try await DqliteTestCluster.withDatabases(configure: Self.configure(1)) { cluster in
             try await cluster.start(4, role: .standby)
             try await cluster.database(4).waitUntilReady()
             let sql = "CREATE TABLE t (a COLLATE backward); INSERT INTO t VALUES (7)"
+            let began = Mutex<ContinuousClock.Instant?>(nil)
             let result = Mutex<Result<Int, any Error>?>(nil)
             async let standby: Void = cluster.deploy(
                 to: [4], migrations: DqliteMigrations([DqliteMigration("1", sql: sql)]), configure: Self.configure(3)
             ) { database in
+                let values = database.observe(options: DqliteCallOptions(timeout: .seconds(20))) {
+                    try await $0.value("SELECT a FROM t", as: Int.self)
+                }
+                began.withLock { $0 = .now }
                 do {
-                    for try await value in database.observe({ try await $0.value("SELECT a FROM t", as: Int.self) }) {
-                        return result.withLock { $0 = .success(value) }
-                    }
+                    for try await value in values { return result.withLock { $0 = .success(value) } }
                 } catch {
                     result.withLock { $0 = .failure(error) }
                 }
             }
-            // The operator takes longer than any timeout.
-            try await Task.sleep(for: .seconds(12))
-            #expect(result.withLock { $0 == nil })
-            if isCutOff {
+            try await eventually { began.withLock { $0 != nil } }
+            let start = try #require(began.withLock { $0 })
+            if !outage.isEmpty {
+                try await Task.sleep(until: start + .seconds(outage.lowerBound))
                 cluster.disconnect(4)
-                try await eventually { result.withLock { $0 != nil } }
+                try await Task.sleep(until: start + .seconds(outage.upperBound))
                 cluster.reconnect(4)
             }
+            try await Task.sleep(until: start + .seconds(26))
+            #expect(result.withLock { $0 != nil } == isCutOff)
             try await cluster.deploy(to: [1, 2, 3], configure: Self.configure(3))
             try await standby
             try await eventually { result.withLock { $0 != nil } }
