@@ -53,6 +53,18 @@ import Testing
         #expect(try OpenFile(descriptor: ends[0], path: "pipe").next(1 << 20) == bytes)
     }
 
+    /// The pipe takes only the first bytes, as a disk does that becomes full.
+    @Test func shortAppendDoesNotPassForAWholeOne() throws {
+        var ends: [CInt] = [0, 0]
+        try #require(pipe(&ends) == 0)
+        try #require(fcntl(ends[1], F_SETFL, O_NONBLOCK) == 0)
+        let bytes = (0..<2_000_000).map { UInt8(truncatingIfNeeded: $0 / 7) }
+        let error = #expect(throws: FileError.self) { try OpenFile(descriptor: ends[1], path: "pipe").append(bytes) }
+        #expect(error?.code == EAGAIN)
+        let written = try OpenFile(descriptor: ends[0], path: "pipe").next(bytes.count)
+        #expect(!written.isEmpty && bytes.starts(with: written))
+    }
+
     @Test func replacementIsPrivateAndLeavesNoOtherFile() throws {
         try withTemporaryDirectory { folder in
             let path = folder + "/file"
