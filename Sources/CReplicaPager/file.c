@@ -50,20 +50,23 @@ static int system_ftruncate(void *context, int fd, off_t size) {
     return ftruncate(fd, size);
 }
 
-static int system_fdatasync(void *context, int fd) {
-    (void)context;
-#ifdef __APPLE__
-    // Some file systems, such as SMB, have only fsync.
-    int result = fcntl(fd, F_FULLFSYNC);
-    return result != 0 && (errno == ENOTSUP || errno == ENOTTY || errno == EINVAL) ? fsync(fd) : result;
-#else
-    return fdatasync(fd);
-#endif
-}
-
 static int system_fsync(void *context, int fd) {
     (void)context;
+#ifdef __APPLE__
+    // fsync leaves the bytes in the disk's cache, but it is all that some file systems have, such as SMB.
+    int result = fcntl(fd, F_FULLFSYNC);
+    if (result == 0 || (errno != ENOTSUP && errno != ENOTTY && errno != EINVAL)) return result;
+#endif
     return fsync(fd);
+}
+
+static int system_fdatasync(void *context, int fd) {
+#ifdef __APPLE__
+    return system_fsync(context, fd);
+#else
+    (void)context;
+    return fdatasync(fd);
+#endif
 }
 
 rp_file_calls rp_system_calls(void) {
