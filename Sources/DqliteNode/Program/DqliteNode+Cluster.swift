@@ -131,7 +131,8 @@ extension DqliteNode {
     ///
     /// - Throws: ``DqliteNodeError``, or `CancellationError` if the task is canceled.
     public func backup(database: String, to path: String) async throws {
-        let saver = try DatabaseSaver(node: self.serving(), engines: self.running().engines)
+        let clients = try self.serving()
+        let saver = try DatabaseSaver(cluster: clients.cluster, dumps: clients.dumps, engines: self.running().engines)
         try await saver.save(database: database, to: path)
     }
 

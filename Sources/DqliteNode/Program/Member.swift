@@ -173,7 +173,7 @@ final class Member: Sendable {
 
     /// Returns the work that runs while the member serves, besides its enrollment.
     func duties(for clients: NodeState) -> [Duty] {
-        let saver = DatabaseSaver(node: clients, engines: self.engines)
+        let saver = DatabaseSaver(cluster: self.driver, dumps: clients.dumps, engines: self.engines)
         var duties = [
             Duty(name: "addresses") { try await self.enrollment.keepAddresses() },
             Duty(name: "promise") { try await self.enrollment.shortenPromise(from: self.start.promise) },

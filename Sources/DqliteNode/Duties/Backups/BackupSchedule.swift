@@ -84,8 +84,7 @@ final class BackupSchedule: Sendable {
 
     /// Saves all databases, and returns their names. If one of them fails, it saves the others before it throws.
     private func saveDatabases(with saver: DatabaseSaver, in folder: BackupFolder) async throws -> [String] {
-        let node = saver.node
-        let names = try node.storage.databaseNames()
+        let names = try saver.storage.databaseNames()
         if !names.isEmpty { try await blocking { try folder.begin() } }
         var saved: [String] = []
         var failures: [String] = []
@@ -99,8 +98,8 @@ final class BackupSchedule: Sendable {
             } catch {
                 try Task.checkCancellation()
                 // Without a leader, each of the remaining databases would fail only after a long wait.
-                try await node.cluster.catchUp()
-                let exists = try node.storage.databaseNames().contains { DatabaseKey($0) == DatabaseKey(name) }
+                try await saver.cluster.catchUp()
+                let exists = try saver.storage.databaseNames().contains { DatabaseKey($0) == DatabaseKey(name) }
                 if exists { failures.append("\(name.debugDescription): \(error.printableMessage)") }
             }
         }

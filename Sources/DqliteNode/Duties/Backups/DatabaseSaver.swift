@@ -2,17 +2,20 @@ import DqliteEngine
 
 /// Saves a copy of a database in a file, while clients use the database.
 struct DatabaseSaver: Sendable {
-    let node: NodeState
+    let cluster: any Cluster
+    let dumps: DumpPermits
     let engines: EngineSlot
+
+    var storage: any Storage { EngineStorage(slot: self.engines) }
 
     /// Saves all changes that were committed before the call. The file appears only when it is complete.
     func save(database: String, to path: String) async throws {
         let file = try PartialFile(path)
         defer { file.discard() }
         do {
-            try await self.node.cluster.catchUp()
+            try await self.cluster.catchUp()
             let (copy, permit) = try await withCheckedThrowingContinuation { continuation in
-                self.node.dump(database: database, for: nil) { copy, permit in
+                self.dumps.copy(database, from: self.storage) { copy, permit in
                     continuation.resume(with: copy.map { ($0, permit) })
                 }
             }

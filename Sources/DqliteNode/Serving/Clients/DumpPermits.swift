@@ -1,3 +1,4 @@
+import DqliteEngine
 import NIOCore
 import Synchronization
 
@@ -45,6 +46,19 @@ final class DumpPermits: Sendable {
 
     /// The time that a client has to read a part while others wait for a permit.
     static let maximumWait = TimeAmount.seconds(1)
+
+    /// Copies a database if a permit is available. `completion` is called on any thread. It must keep the permit for as
+    /// long as it needs the copy.
+    func copy(
+        _ database: String, from storage: any Storage,
+        completion: @escaping @Sendable (Result<any DumpSource, EngineError>, Permit?) -> Void
+    ) {
+        guard let permit = self.take() else {
+            return completion(
+                .failure(.busy("\(self.count) dumps are in progress, which is the limit; try again later")), nil)
+        }
+        storage.copy(database: database) { completion($0, permit) }
+    }
 
     /// Returns a permit, or `nil` if all are in use by clients that read their dumps.
     func take(now: NIODeadline = .now()) -> Permit? {

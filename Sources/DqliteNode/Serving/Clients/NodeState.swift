@@ -41,7 +41,7 @@ final class NodeState: Sendable {
     let metrics: NodeMetrics
     let logger: Logger
     private let weightOfNode = Atomic<UInt64>(0)
-    private let dumps: DumpPermits
+    let dumps: DumpPermits
     let requestMemory: RequestMemory
 
     init(
@@ -103,11 +103,7 @@ final class NodeState: Sendable {
                 self.dump(database: database, for: nil, completion: completion)
             }
         }
-        guard let permit = self.dumps.take() else {
-            return completion(
-                .failure(.busy("\(self.limits.dumps) dumps are in progress, which is the limit; try again later")), nil)
-        }
-        self.storage.copy(database: database) { completion($0, permit) }
+        self.dumps.copy(database, from: self.storage, completion: completion)
     }
 
     /// Returns the files of a database in one message.
