@@ -1,6 +1,6 @@
 /// Returns the number of elements in the largest collection that a value contains, even privately. It does not follow
 /// references to objects.
-public func largestCollection(in value: Any) -> Int {
+package func largestCollection(in value: Any) -> Int {
     let mirror = Mirror(reflecting: value)
     guard mirror.displayStyle != .class else { return 0 }
     let isCollection = [.collection, .dictionary, .set].contains(mirror.displayStyle)

@@ -1,9 +1,9 @@
 import Foundation
 
 /// The signs with which a node says that its files are damaged.
-public enum DamageAlarms {
+package enum DamageAlarms {
     /// Returns the lines of a node's output that report damage.
-    public static func lines(in output: some StringProtocol) -> [String] {
+    package static func lines(in output: some StringProtocol) -> [String] {
         String(output).split(separator: "\n").filter { line in
             // The level follows the time.
             let level = line.split(separator: " ", maxSplits: 2).dropFirst().first
@@ -13,7 +13,7 @@ public enum DamageAlarms {
     }
 
     /// Whether a node has moved its files aside, and has not caught up yet.
-    public static func isReplacingData(in dataDirectory: String) -> Bool {
+    package static func isReplacingData(in dataDirectory: String) -> Bool {
         FileManager.default.fileExists(atPath: dataDirectory + "/damaged")
     }
 }

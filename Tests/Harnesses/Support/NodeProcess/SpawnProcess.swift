@@ -1,25 +1,25 @@
 import Foundation
 
 #if canImport(Glibc)
-    public import Glibc
+    package import Glibc
 #elseif canImport(Musl)
-    public import Musl
+    package import Musl
 #else
-    public import Darwin
+    package import Darwin
 #endif
 
 #if canImport(Darwin)
-    public typealias SpawnFileActions = posix_spawn_file_actions_t?
+    package typealias SpawnFileActions = posix_spawn_file_actions_t?
 #else
-    public typealias SpawnFileActions = posix_spawn_file_actions_t
+    package typealias SpawnFileActions = posix_spawn_file_actions_t
 #endif
 
 /// The system could not start a program.
-public struct SpawnError: Error, CustomStringConvertible {
-    public var executable: String
-    public var code: CInt
+package struct SpawnError: Error, CustomStringConvertible {
+    package var executable: String
+    package var code: CInt
 
-    public var description: String { "cannot start \(self.executable): \(String(cString: strerror(self.code)))" }
+    package var description: String { "cannot start \(self.executable): \(String(cString: strerror(self.code)))" }
 }
 
 /// Starts a program with default signal handling. The caller must call `waitpid` to collect its exit status.
@@ -27,7 +27,7 @@ public struct SpawnError: Error, CustomStringConvertible {
 /// - Parameter environment: All variables, or `nil` for those of this process.
 /// - Parameter openFiles: Sets up the program's file descriptors.
 /// - Returns: The process ID.
-public func spawnProcess(
+package func spawnProcess(
     _ executable: String, _ arguments: [String], environment: [String: String]? = nil,
     openFiles: (inout SpawnFileActions) -> Void
 ) throws(SpawnError) -> pid_t {
