@@ -1,33 +1,43 @@
 import Foundation
 import Testing
 
-/// Comments cite rules by number, and `docs/invariants.md` names the code and the tests of each rule. These tests fail
-/// if such a reference becomes invalid.
+/// Comments cite rules by number, and two pages name the code and the tests of each rule. These tests fail if such a
+/// reference becomes invalid.
 @Suite struct InvariantsTests {
-    private let rules: [Substring]
-    /// The names that `docs/invariants.md` links to, with the paths of their files.
-    private let links: [(name: Substring, path: Substring)]
+    private struct Page {
+        let rules: [Substring]
+        /// The names that the page links to, with the paths of their files.
+        let links: [(name: Substring, path: Substring)]
 
-    init() throws {
-        let page = try Repository.text(of: "docs/invariants.md")
-        let definition = /(?m)^\[`(.+)`\]: \.\.\/(.+)$/
-        self.links = page.matches(of: definition).map { ($0.1, $0.2) }
-        self.rules = page.replacing(definition, with: "").split(separator: "\n### ").dropFirst().map { $0 }
+        init(_ path: String) throws {
+            let page = try Repository.text(of: path)
+            let definition = /(?m)^\[`(.+)`\]: \.\.\/(.+)$/
+            self.links = page.matches(of: definition).map { ($0.1, $0.2) }
+            self.rules = page.replacing(definition, with: "").split(separator: "\n### ").dropFirst().map { $0 }
+        }
+
+        var numbers: [Int] { self.rules.compactMap { Int($0.prefix { $0 != "." }) } }
     }
 
-    private var numbers: [Int] { self.rules.compactMap { Int($0.prefix { $0 != "." }) } }
+    private let pages: [Page]
+
+    init() throws { self.pages = try [Page("docs/invariants.md"), Page("docs/progress.md")] }
+
+    private var numbers: [Int] { self.pages.flatMap(\.numbers) }
 
     @Test func rulesAreNumberedAndNameTheirCodeAndTests() {
-        #expect(self.rules.count >= 36)
-        #expect(self.numbers == Set(self.numbers).sorted() && self.numbers.count == self.rules.count)
-        let names = Set(self.links.map(\.name))
-        var used: Set<Substring> = []
-        for rule in self.rules {
-            let text = rule.split(whereSeparator: \.isWhitespace).joined(separator: " ")
-            #expect(text.contains("Enforced by [`") && text.contains("Tested by [`"), "\(text)")
-            used.formUnion(rule.matches(of: /\[`([^`]+)`\]/).map(\.1))
+        #expect(self.numbers.count >= 36 && Set(self.numbers).count == self.numbers.count)
+        for page in self.pages {
+            #expect(page.numbers == page.numbers.sorted() && page.numbers.count == page.rules.count)
+            let names = Set(page.links.map(\.name))
+            var used: Set<Substring> = []
+            for rule in page.rules {
+                let text = rule.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+                #expect(text.contains("Enforced by [`") && text.contains("Tested by [`"), "\(text)")
+                used.formUnion(rule.matches(of: /\[`([^`]+)`\]/).map(\.1))
+            }
+            #expect(used == names)
         }
-        #expect(used == names)
     }
 
     @Test func citedRulesExist() throws {
@@ -44,7 +54,7 @@ import Testing
     }
 
     @Test func linkedFilesDeclareTheirNames() throws {
-        for (name, path) in self.links {
+        for (name, path) in self.pages.flatMap(\.links) {
             let text = try #require(try? Repository.text(of: String(path)), "\(name) links to \(path)")
             let parts = name.split { $0 == "." || $0 == "/" }
             let pattern =
