@@ -3,6 +3,7 @@ import Dqlite
 import DqliteTesting
 import Logging
 import TestSupport
+import TestTraits
 import Testing
 
 /// Atomic batches (rule 65).
@@ -114,7 +115,8 @@ struct BatchTests {
         }
     }
 
-    @Test(arguments: Route.allCases) func failureInATransactionUndoesOnlyTheBatch(_ route: Route) async throws {
+    @Test(.realSockets, arguments: Route.allCases)
+    func failureInATransactionUndoesOnlyTheBatch(_ route: Route) async throws {
         try await self.with(route) { database in
             var batch = DqliteBatch()
             let insert = batch.add("INSERT INTO note (n) VALUES (random())")

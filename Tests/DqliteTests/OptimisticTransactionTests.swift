@@ -1,6 +1,7 @@
 import Dqlite
 import DqliteTesting
 import TestSupport
+import TestTraits
 import Testing
 
 /// Transactions that read without the write lock (rule 69).
@@ -89,7 +90,8 @@ struct OptimisticTransactionTests {
         }
     }
 
-    @Test(arguments: [false, true]) func errorOfTheClosureComesFromCurrentRows(conflicts: Bool) async throws {
+    @Test(.realSockets, arguments: [false, true])
+    func errorOfTheClosureComesFromCurrentRows(conflicts: Bool) async throws {
         try await self.withCopies { database, other throws in
             var runs = 0
             await #expect(throws: Stop(balance: conflicts ? 7 : 100)) {

@@ -4,6 +4,7 @@ import Foundation
 import NIOPosix
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// Functions and collations that are written in Swift.
@@ -22,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func argumentsAndResultsHaveTypes() async throws {
+    @Test(.realSockets) func argumentsAndResultsHaveTypes() async throws {
         try await self.withClient([
             DqliteFunction("half") { (number: Double) in number / 2 },
             DqliteFunction("join2") { (left: String, right: String?) in left + (right ?? "-") },

@@ -7,9 +7,24 @@ import TestTraits
 import Testing
 
 /// Tests `DqliteClient` with real servers.
-@Suite(.realTime("a node of C dqlite"), .timeLimit(.minutes(2)))
+@Suite(.timeLimit(.minutes(2)))
 struct ClientTests {
-    @Test(arguments: TestServer.allCases)
+    #if os(Linux)
+        /// Runs each test that has a server as its argument.
+        @Test(.realTime("a node of C dqlite")) func nodeOfCDqliteBehavesTheSame() async throws {
+            try await self.clientRunsStatementsAndTransactions(.cDqlite)
+            try await self.valuesAndErrorsAreTheSame(.cDqlite)
+            try await self.manyParametersHaveCorrectValues(.cDqlite)
+            try await self.writeReturnsRowsOrFails(.cDqlite)
+            try await self.unfinishedTransactionIsRolledBack(.cDqlite)
+            try await self.concurrentTransactionsLoseNoUpdate(.cDqlite)
+            try await self.connectionStaysUsableAfterUnreadResult(.cDqlite)
+            try await self.serverDescribesCluster(.cDqlite)
+            try await self.clientReconnectsToRestartedServer(.cDqlite)
+        }
+    #endif
+
+    @Test(arguments: TestServer.ours)
     func clientRunsStatementsAndTransactions(_ server: TestServer) async throws {
         try await server.client { client in
             try await client.execute("CREATE TABLE t (n INTEGER)")
@@ -32,7 +47,7 @@ struct ClientTests {
         }
     }
 
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func valuesAndErrorsAreTheSame(_ server: TestServer) async throws {
         try await server.client { client in
             try await client.execute(
@@ -64,7 +79,7 @@ struct ClientTests {
     }
 
     /// C dqlite 1.11 would store wrong values if a statement had more than 255 parameters.
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func manyParametersHaveCorrectValues(_ server: TestServer) async throws {
         try await server.client { client in
             try await client.execute("CREATE TABLE t (a INTEGER, b TEXT)")
@@ -84,7 +99,7 @@ struct ClientTests {
     }
 
     /// C dqlite 1.11 would not commit such a write, and would crash at the next one.
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func writeReturnsRowsOrFails(_ server: TestServer) async throws {
         try await server.client { client in
             try await client.execute("CREATE TABLE t (n INTEGER)")
@@ -99,7 +114,7 @@ struct ClientTests {
     }
 
     /// A closure that throws, and a canceled task, must leave neither changes nor the write lock behind.
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func unfinishedTransactionIsRolledBack(_ server: TestServer) async throws {
         struct Undo: Error {}
         try await server.client { client in
@@ -133,7 +148,7 @@ struct ClientTests {
     }
 
     /// C dqlite rejects a second writer immediately, so the client has to retry.
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func concurrentTransactionsLoseNoUpdate(_ server: TestServer) async throws {
         try await server.client { client in
             try await client.execute("CREATE TABLE t (n INTEGER)")
@@ -156,7 +171,7 @@ struct ClientTests {
     }
 
     /// The result is larger than the client's window, so the client reads it in parts.
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func connectionStaysUsableAfterUnreadResult(_ server: TestServer) async throws {
         try await server.connection { connection in
             let numbers: DqliteQuery = """
@@ -173,7 +188,7 @@ struct ClientTests {
         }
     }
 
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func serverDescribesCluster(_ server: TestServer) async throws {
         try await server.connection { connection in
             let leader = try #require(await connection.leader())
@@ -203,7 +218,7 @@ struct ClientTests {
         }
     }
 
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func clientReconnectsToRestartedServer(_ server: TestServer) async throws {
         try await withTemporaryDirectoryAsync { path in
             let address = DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned())

@@ -22,7 +22,7 @@ private func counting(to count: Int) -> DqliteMigrations {
             + (1...count).map { DqliteMigration("\($0)", sql: "INSERT INTO step VALUES (\($0));\n") })
 }
 
-@Suite(.realTime("a node of C dqlite"), .timeLimit(.minutes(2)))
+@Suite(.timeLimit(.minutes(2)))
 struct MigrationTests {
     private static let book = DqliteMigration(
         "0001_create_book",
@@ -33,7 +33,20 @@ struct MigrationTests {
             INSERT INTO book VALUES ('The Dispossessed', 1), ('Solaris', 2);
             """)
 
-    @Test(arguments: TestServer.allCases)
+    #if os(Linux)
+        /// Runs each test that has a server as its argument.
+        @Test(.realTime("a node of C dqlite")) func nodeOfCDqliteBehavesTheSame() async throws {
+            try await self.pendingMigrationsAreAppliedInOrder(.cDqlite)
+            try await self.changesToAppliedMigrationsAreRejected(.cDqlite)
+            try await self.rebuildingParentTableKeepsChildren(.cDqlite)
+            try await self.failedMigrationChangesNothing(.cDqlite)
+            try await self.programsCanMigrateConcurrently(.cDqlite)
+            try await self.schemaIsVerified(.cDqlite)
+            try await self.foundationValuesWorkWithSQLite(.cDqlite)
+        }
+    #endif
+
+    @Test(arguments: TestServer.ours)
     func pendingMigrationsAreAppliedInOrder(_ server: TestServer) async throws {
         try await server.client { client in
             // In the last round, an older version of the program has fewer migrations than the database.
@@ -48,7 +61,7 @@ struct MigrationTests {
         }
     }
 
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func changesToAppliedMigrationsAreRejected(_ server: TestServer) async throws {
         try await server.client { client in
             let applied = counting(to: 3)
@@ -73,7 +86,7 @@ struct MigrationTests {
         }
     }
 
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func rebuildingParentTableKeepsChildren(_ server: TestServer) async throws {
         let rebuild = DqliteMigration(
             "0002_require_name",
@@ -93,7 +106,7 @@ struct MigrationTests {
         }
     }
 
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func failedMigrationChangesNothing(_ server: TestServer) async throws {
         try await server.client { client in
             let violating = DqliteMigration("0002", sql: "CREATE TABLE a (b); DELETE FROM author WHERE id = 2")
@@ -119,7 +132,7 @@ struct MigrationTests {
         }
     }
 
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func programsCanMigrateConcurrently(_ server: TestServer) async throws {
         try await server.run { address in
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -137,7 +150,7 @@ struct MigrationTests {
         }
     }
 
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func schemaIsVerified(_ server: TestServer) async throws {
         let schema = DqliteSchema([
             .init(
@@ -180,7 +193,7 @@ struct MigrationTests {
     }
 
     /// Values are stored in the formats that SQLite's own functions use.
-    @Test(arguments: TestServer.allCases)
+    @Test(arguments: TestServer.ours)
     func foundationValuesWorkWithSQLite(_ server: TestServer) async throws {
         try await server.client { client in
             try await client.execute(

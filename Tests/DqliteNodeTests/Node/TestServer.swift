@@ -6,13 +6,16 @@ import NodeProcess
 import TestSupport
 
 /// A server with which the client is tested.
-enum TestServer: CaseIterable {
+enum TestServer {
     /// A node of this package.
     case protobufEncoding, dqliteEncoding
     #if os(Linux)
         /// A node of Debian's C dqlite.
         case cDqlite
     #endif
+
+    /// The servers that can run in simulated time.
+    static let ours: [Self] = [.protobufEncoding, .dqliteEncoding]
 
     var encoding: DqliteConnectionConfiguration.Encoding { self == .protobufEncoding ? .protobuf : .dqlite }
 
