@@ -374,7 +374,7 @@ let package = Package(
         // Fuzzing targets for libFuzzer (see scripts/fuzz), which the tests also run.
         .target(
             name: "DqliteFuzzing", dependencies: ["DqliteProtocol", "DqliteRaft", "DqliteWire"],
-            path: "Tests/Fuzz/Targets",
+            path: "Tests/Harnesses/Fuzz/Targets",
             swiftSettings: settings),
         // The messages in two other protobuf implementations, for comparison in tests and benchmarks.
         .target(
@@ -399,7 +399,7 @@ let package = Package(
                 "CSQLite", "QueryGeneration", "TestSupport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
-            path: "Tests/QueryComparison", swiftSettings: settings),
+            path: "Tests/Harnesses/QueryComparison", swiftSettings: settings),
         // Compiles the expected code of all test cases. Each file is named `query.swift`, but file names in a module
         // must be unique. `Compiled` therefore contains links with other names.
         .target(

@@ -10,7 +10,7 @@ import Testing
 @Suite struct CorpusTests {
     @Test(arguments: FuzzTarget.allCases)
     func corpusRevealsNoDefect(_ target: FuzzTarget) throws {
-        let folder = Fixtures.repository.appending(path: "Tests/Fuzz/Corpus/\(target.rawValue)")
+        let folder = Fixtures.repository.appending(path: "Tests/Harnesses/Fuzz/Corpus/\(target.rawValue)")
         if ProcessInfo.processInfo.environment["RECORD_CORPUS"] == "1" { try self.record(target, in: folder) }
         let files = try FileManager.default.contentsOfDirectory(at: folder, includingPropertiesForKeys: nil)
         #expect(files.count >= target.messages.count)

@@ -2,7 +2,7 @@
 //
 // This file replaces dial.c, socket.c, poll(), and the clock. The client therefore never waits, and never connects to
 // an address in the input.
-#include "../../../Sources/CDqliteClient/internal.h"
+#include "../../../../Sources/CDqliteClient/internal.h"
 
 #include <time.h>
 
