@@ -223,6 +223,8 @@ public final class DqliteDatabase: Service {
         guard !self.wasRun.exchange(true, ordering: .relaxed) else {
             throw DqliteNodeError(.stopped, "the database has already run; create another one")
         }
+        // The client runs only after the node is ready, which may never happen.
+        defer { self.client.shutDown() }
         do {
             if let problem = self.configuration.problem { throw DqliteNodeError(.invalidConfiguration, problem) }
             if self.runsNode { self.configuration.settings?.logWarnings(to: self.logger) }

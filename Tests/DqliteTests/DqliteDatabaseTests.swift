@@ -184,6 +184,8 @@ struct DqliteDatabaseTests {
                 let error = await #expect(throws: (any Error).self) { try await database.run() }
                 #expect(error.map { String(reflecting: $0).contains(text) } == true)
                 await #expect(throws: (any Error).self) { try await database.waitUntilReady() }
+                let refusal = await #expect(throws: DqliteError.self) { try await database.execute("DELETE FROM book") }
+                #expect(refusal?.code == .clientIsShutDown)
             }
         }
     }

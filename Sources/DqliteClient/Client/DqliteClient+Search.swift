@@ -29,6 +29,10 @@ extension DqliteClient: Service {
         self.board.end()
     }
 
+    /// Fails all waiting and later calls, even if the client has never run. This does nothing if the client shares the
+    /// connections of another one.
+    package func shutDown() { if self.mainDatabase == nil { self.board.end() } }
+
     /// Receives the members of the cluster whenever the leader has listed them.
     private typealias Members = AsyncStream<[DqliteServer]>.Continuation
 
