@@ -306,6 +306,7 @@ struct rp_main_file {
     bool may_block;
     uint32_t reads_left; // pages that statements may still read while `may_block` is false
     bool would_block;
+    int failed_read; // see rp_connection_take_failed_read
     rp_commits commits;
     rp_read_record record;
     uint8_t version[16]; // bytes 24 to 39 of page 1, as this connection last read them
@@ -330,6 +331,8 @@ typedef struct rp_vfs {
 void rp_main_file_init(rp_main_file *file, rp_view *view); // retains the view
 int rp_main_file_read(rp_main_file *file, void *bytes, int count, int64_t offset);
 int rp_main_file_count_read(rp_main_file *file, uint32_t pgno); // call this before reading a page
+// Returns the result of a read for SQLite, and remembers a failure.
+int rp_main_file_end_read(rp_main_file *file, int rc);
 void rp_main_file_save_version(rp_main_file *file, const uint8_t *page); // call this after reading page 1
 rp_main_file *rp_main_file_of(struct sqlite3 *connection); // NULL if the connection uses another VFS
 void rp_wal_file_init(rp_wal_file *file, rp_main_file *main);

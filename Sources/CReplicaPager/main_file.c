@@ -66,6 +66,12 @@ int rp_main_file_count_read(rp_main_file *file, uint32_t pgno) {
     return SQLITE_OK;
 }
 
+int rp_main_file_end_read(rp_main_file *file, int rc) {
+    if (rp_view_is_doomed(file->view)) rc = RP_NOT_LEADER;
+    if (rc != SQLITE_OK) file->failed_read = rc;
+    return rc;
+}
+
 void rp_main_file_save_version(rp_main_file *file, const uint8_t *page) {
     memcpy(file->version, page + VERSION_OFFSET, sizeof file->version);
 }
@@ -86,7 +92,7 @@ static int main_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 o
         if (rc == SQLITE_OK) rc = rp_main_file_read(file, bytes, count, offset);
         if (rc == SQLITE_OK && offset == 0 && count == RP_PAGE_SIZE) rp_main_file_save_version(file, bytes);
     }
-    return rp_view_is_doomed(file->view) ? RP_NOT_LEADER : rc;
+    return rp_main_file_end_read(file, rc);
 }
 
 static int main_write(sqlite3_file *base, const void *bytes, int count, sqlite3_int64 offset) {

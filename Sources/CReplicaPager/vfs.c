@@ -156,6 +156,13 @@ bool rp_connection_take_limit_hit(sqlite3 *connection) {
     return hit;
 }
 
+int rp_connection_take_failed_read(sqlite3 *connection) {
+    rp_main_file *file = rp_main_file_of(connection);
+    int rc = file == NULL ? SQLITE_OK : file->failed_read;
+    if (rc != SQLITE_OK) file->failed_read = SQLITE_OK;
+    return rc;
+}
+
 bool rp_connection_take_would_block(sqlite3 *connection) {
     rp_main_file *file = rp_main_file_of(connection);
     bool hit = file != NULL && file->would_block;

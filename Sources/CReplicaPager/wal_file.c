@@ -93,14 +93,14 @@ static int wal_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 of
         } else {
             int rc = rp_main_file_count_read(file, get4byte(frame->header));
             if (rc == SQLITE_OK) rc = read_page(file, frame, to, part.count, part.at - WAL_FRAME_HDRSIZE);
-            if (rc != SQLITE_OK) return rc;
+            if (rc != SQLITE_OK) return rp_main_file_end_read(file, rc);
             if (part.count == RP_PAGE_SIZE && get4byte(frame->header) == 1) rp_main_file_save_version(file, to);
         }
         to += part.count;
         offset += part.count;
         count -= part.count;
     }
-    return rp_view_is_doomed(view) ? RP_NOT_LEADER : SQLITE_OK;
+    return rp_main_file_end_read(file, SQLITE_OK);
 }
 
 static int write_page(rp_main_file *file, span part, rp_frame *frame, const uint8_t *bytes) {

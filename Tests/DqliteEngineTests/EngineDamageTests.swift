@@ -94,6 +94,34 @@ import Testing
         #expect(Array(engine.engine.damage.keys) == [DatabaseKey("test")])
     }
 
+    #if os(Linux)
+        /// The file of the database is intact, so the node knows of no damage.
+        @Test(arguments: ["PRAGMA integrity_check", "SELECT * FROM pragma_quick_check LIMIT 1"], [false, true])
+        func checkFailsWhileASpillFileCannotBeRead(sql: String, isCommitted: Bool) throws {
+            let engine = try TestEngine { $0.memoryPages = 4 }
+            let session = try engine.session()
+            try session.exec("PRAGMA cache_size = 2")
+            try session.exec("BEGIN IMMEDIATE")
+            try session.exec(Self.fill)
+            if isCommitted { try session.exec("COMMIT") }
+            let paths = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").map {
+                "/proc/self/fd/" + $0
+            }
+            let spills = paths.filter { path in
+                let target = (try? FileManager.default.destinationOfSymbolicLink(atPath: path)) ?? ""
+                return target.hasPrefix(engine.directory + "/") && target.hasSuffix("(deleted)")
+            }
+            try #require(spills.count == 1)
+            let file = try #require(FileHandle(forUpdatingAtPath: spills[0]))
+            let content = try #require(try file.readToEnd())
+            try file.truncate(atOffset: 0)
+            #expect(failure { try session.query(sql) }?.message.contains("disk I/O error") == true)
+            try file.write(contentsOf: content)
+            #expect(try session.query(sql).rows == [[.text("ok")]])
+            #expect(engine.engine.damage.isEmpty)
+        }
+    #endif
+
     @Test func lostChecksumsAreComputedAndComparedWithTheDigest() throws {
         let first = try Self.filled()
         let checksums = first.directory + "/checksums-journal"

@@ -316,6 +316,10 @@ void rp_connection_limit_reads(struct sqlite3 *connection, uint32_t pages);
 /// If the connection is on the overlay and may block, this returns `true` after a read that had to wait.
 bool rp_connection_take_would_block(struct sqlite3 *connection);
 
+/// Returns the error of this connection's last failed read since the last call, or SQLITE_OK. A statement can succeed
+/// after such a read: an integrity check reports the page in a row, as if the database were malformed.
+int rp_connection_take_failed_read(struct sqlite3 *connection);
+
 /// Records the number of each page that this connection reads from now on, as long as `pages` has space. Pages in
 /// SQLite's cache do not count, and numbers can repeat. Pass NULL to stop. Returns the number of reads since the last
 /// call, which can exceed the capacity.

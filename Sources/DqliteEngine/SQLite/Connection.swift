@@ -270,6 +270,12 @@ final class Connection {
     /// Returns `true` if a transaction has exceeded the size limit since the last call.
     func takeLimitHit() -> Bool { rp_connection_take_limit_hit(self.handle) }
 
+    /// Returns the error of a read that has failed since the last call, even if SQLite has not reported it.
+    func takeFailedRead() -> ResultCode? {
+        let code = rp_connection_take_failed_read(self.handle)
+        return code == SQLITE_OK ? nil : ResultCode(code)
+    }
+
     /// Whether statements have to be brief, because they run on the caller's thread. A statement then fails instead of
     /// waiting for the disk, reading many pages, using a large value, or being recompiled. It can run again on another
     /// thread, without these limits.

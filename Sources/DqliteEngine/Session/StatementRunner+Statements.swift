@@ -103,6 +103,7 @@ extension StatementRunner {
         if !execution.run.stream.hasStepped {
             connection.beginMemory(
                 valueSize: max(execution.size, self.prepared?.sql.count ?? 0), patternCount: statement.patternCount)
+            _ = connection.takeFailedRead()
         }
         connection.limitValues(of: statement)
         connection.progress.begin(isBrief: false, isContinued: execution.run.stream.hasStepped)
@@ -339,7 +340,7 @@ extension StatementRunner {
         switch end {
         case .statementEnded:
             // An integrity check turns a failed read into a row.
-            if !statement.traits.contains(.writes) { try self.database.checkDamage() }
+            if !statement.traits.contains(.writes), let code = connection.takeFailedRead() { throw self.failure(code) }
             // End the statement before the result, because the sink may pause the result for a long time.
             try self.endStatement()
             return try self.streamRows(at: thread)
