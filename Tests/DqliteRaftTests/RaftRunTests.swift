@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test func corpusRevealsNoDefect() throws {
-        let folder = URL(filePath: #filePath).appending(path: "../../Fuzz/Corpus/raft").standardized
+        let folder = URL(filePath: #filePath).appending(path: "../../Harnesses/Fuzz/Corpus/raft").standardized
         let files = try FileManager.default.contentsOfDirectory(at: folder, includingPropertiesForKeys: nil)
         #expect(!files.isEmpty)
         for file in files { try [UInt8](try Data(contentsOf: file)).withUnsafeBytes { try RaftRun.run($0) } }

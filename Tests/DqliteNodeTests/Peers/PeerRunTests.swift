@@ -24,7 +24,7 @@ import Testing
 
     /// Runs the inputs that the fuzzer has found.
     @Test func corpusRevealsNoDefect() throws {
-        let folder = URL(filePath: #filePath).appending(path: "../../../Fuzz/Corpus/peers").standardized
+        let folder = URL(filePath: #filePath).appending(path: "../../../Harnesses/Fuzz/Corpus/peers").standardized
         let files = try FileManager.default.contentsOfDirectory(at: folder, includingPropertiesForKeys: nil)
         #expect(!files.isEmpty)
         for file in files { try [UInt8](try Data(contentsOf: file)).withUnsafeBytes { try PeerRun.run($0) } }
