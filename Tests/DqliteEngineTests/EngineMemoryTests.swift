@@ -135,6 +135,21 @@ struct EngineMemoryTests {
         #expect(engine.log.now.released == last)
     }
 
+    /// A follower can apply entries for which its log has no space until it has removed the earlier ones.
+    @Test("an entry that is applied before it is durable holds no earlier entries in the log")
+    func entryAheadOfTheLogHoldsNoOthers() throws {
+        let engine = try TestEngine { $0.checkpointIdleLimit = .milliseconds(10) }
+        engine.log.change { $0.durableLimit = 0 }
+        let (one, two) = (try engine.session("one"), try engine.session("two"))
+        for session in [one, two] { try session.exec("CREATE TABLE t (a)") }
+        let stored = engine.log.now.entries.count
+        try one.exec("INSERT INTO t VALUES (1)")
+        engine.log.change { $0.durableLimit = .init(stored) }
+        let (last, limit) = (LogIndex(UInt64(stored)), ContinuousClock.now + .seconds(30))
+        while engine.log.now.released < last, ContinuousClock.now < limit { usleep(1000) }
+        #expect(engine.log.now.released == last)
+    }
+
     /// If recovery released entries too early, a crash during recovery would lose data that only the log has.
     @Test("recovery releases no entry that another database still needs")
     func recoveryReleasesNothingNeeded() throws {

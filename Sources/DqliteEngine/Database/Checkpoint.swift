@@ -11,8 +11,9 @@ struct CheckpointState {
     var digest: UInt64 = 0
     /// See ``CheckpointProgress/definitions``.
     var definitions: [UInt8] = []
-    /// The lowest index whose applied entry the file may lack, or `nil` if the file is complete.
-    var oldestUnsaved: LogIndex?
+    /// The first entries of the applied batches that the file may lack, in order. Each batch has frames in the pager,
+    /// so their limits bound this list too.
+    private var unsaved: [LogIndex] = []
     /// The number of unsaved frames when the checkpoint was last postponed, or zero.
     var postponedFrames = 0
     /// Whether a checkpoint is running or scheduled.
@@ -37,6 +38,9 @@ struct CheckpointState {
     /// Whether the database was deleted, but was in use when the engine tried to remove its file.
     var awaitsRemoval = false
 
+    /// The lowest index whose applied entry the file may lack, or `nil` if the file is complete.
+    var oldestUnsaved: LogIndex? { self.unsaved.first }
+
     /// The progress that the log has recorded.
     var progress: CheckpointProgress {
         get {
@@ -54,17 +58,16 @@ struct CheckpointState {
 
     /// Records an applied entry, unless a checkpoint has already included it.
     mutating func applied(_ index: LogIndex, now: Instant, idleLimit: Duration) {
-        if self.oldestUnsaved == nil, index > self.done {
-            self.oldestUnsaved = index
-            if !self.isBroken { self.idleDeadline = now + idleLimit }
-        }
+        guard index > self.done else { return }
+        if self.unsaved.isEmpty, !self.isBroken { self.idleDeadline = now + idleLimit }
+        self.unsaved.append(index)
     }
 
     /// Records that the file contains the changes of all entries up to `index`.
-    mutating func completed(_ index: LogIndex, applied: LogIndex, now: Instant, idleLimit: Duration) {
+    mutating func completed(_ index: LogIndex, now: Instant, idleLimit: Duration) {
         self.done = index
-        self.oldestUnsaved = applied > index ? index.next : nil
-        self.idleDeadline = applied > index && !self.isBroken ? now + idleLimit : nil
+        self.unsaved = self.unsaved.filter { $0 > index }
+        self.idleDeadline = self.unsaved.isEmpty || self.isBroken ? nil : now + idleLimit
         self.notBefore = nil
     }
 

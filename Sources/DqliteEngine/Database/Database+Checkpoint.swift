@@ -193,8 +193,7 @@ extension Database {
         let idleLimit = self.pager.statistics.pages == 1 ? .zero : self.policy.checkpointIdleLimit
         let wasFailing = self.state.withLock { state in
             state.checkpoint.progress.end(at: index, needsFile: needsFile, digest: digest)
-            state.checkpoint.completed(
-                index, applied: state.appliedIndex, now: self.parts.clock.now, idleLimit: idleLimit)
+            state.checkpoint.completed(index, now: self.parts.clock.now, idleLimit: idleLimit)
             defer { state.checkpoint.isFailing = false }
             return state.checkpoint.isFailing
         }
