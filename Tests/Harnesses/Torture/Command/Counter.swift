@@ -11,8 +11,6 @@ struct Counter: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Increment a counter on three copies while they are killed, frozen, and disconnected, one at a time.")
 
-    private enum Fault: CaseIterable { case kill, freeze, cut }
-
     /// A time in which a copy was killed or frozen.
     private struct Outage {
         var node: Int
@@ -25,7 +23,7 @@ struct Counter: AsyncParsableCommand {
     func run() async throws {
         printLine("scripts/torture counter --count \(self.count) --order \(self.order)")
         let directory = FileManager.default.temporaryDirectory.appending(path: "torture-\(UUID().uuidString)").path
-        let (routes, clock) = (RouteTable(), RunClock(began: .now))
+        let (routes, run) = (RouteTable(), RunState())
         var nodes: [TortureNode] = []
         for number in 0..<3 {
             let path = "\(directory)/node\(number + 1)"
@@ -33,7 +31,7 @@ struct Counter: AsyncParsableCommand {
             nodes.append(
                 try await TortureNode(number: number, directory: path, disk: nil, routes: routes, logLevel: "notice"))
         }
-        for node in nodes { await node.form(with: nodes, clock.began, seed: self.order, runsCounter: true) }
+        for node in nodes { await node.form(with: nodes, run.clock.began, seed: self.order, runsCounter: true) }
         let configuration = DqliteClientConfiguration(
             seeds: nodes.map { .hostname("127.0.0.1", port: $0.port) }, database: CounterClient.database)
         var problems: [String]
@@ -42,12 +40,14 @@ struct Counter: AsyncParsableCommand {
             problems = try await DqliteClient.withClient(configuration: configuration, logger: Logger(label: "torture"))
             {
                 client in
-                let outages = try await self.injectFaults(nodes, routes, client, clock)
-                return try await self.check(nodes, outages, client)
+                let injector = FaultInjector(
+                    nodes: nodes, routes: routes, client: client, run: run, isVerbose: false, hasPlantedDefect: false)
+                return try await self.check(nodes, self.injectFaults(with: injector), client)
             }
         } catch {
             problems = ["the run could not be completed: \(String(reflecting: error))"]
         }
+        problems += run.violations.map { "\($0)" }
         for node in nodes { await node.killAllProcesses() }
         guard problems.isEmpty else {
             for problem in problems.prefix(20) { printLine(problem) }
@@ -58,34 +58,22 @@ struct Counter: AsyncParsableCommand {
         printLine("Every number appeared once, and the healthy copies saw no error.")
     }
 
-    private func injectFaults(
-        _ nodes: [TortureNode], _ routes: RouteTable, _ client: DqliteClient, _ clock: RunClock
-    ) async throws -> [Outage] {
+    private func injectFaults(with injector: FaultInjector) async throws -> [Outage] {
+        let (nodes, clock) = (injector.nodes, injector.run.clock)
         var random = SeededRandom(seed: self.order)
         var outages: [Outage] = []
         for _ in 0..<self.count {
             try await self.waitForProgress(nodes, after: clock.now)
-            let leader = try await client.withConnection(options: .init(timeout: .seconds(30))) {
-                try await $0.leader()
-            }
-            let index = random.once(in: 3) ? random.below(3) : Int(leader?.id ?? 1) - 1
-            let (fault, start) = (Fault.allCases[random.below(3)], clock.now)
-            switch fault {
-            case .kill:
-                await nodes[index].kill()
-                await pause(.milliseconds(random.below(1500)))
-                try await nodes[index].start()
-            case .freeze:
-                let process = await nodes[index].suspend()
-                await pause(.milliseconds(500 + random.below(5500)))
-                process?.signal(SIGCONT)
-            case .cut:
-                let senders = (0..<3).map { Route.Endpoint.node($0) } + [.clients]
-                let number = routes.cut(Set(senders.map { Route(from: $0, to: .node(index)) }), .broken)
-                await pause(.milliseconds(random.below(300)))
-                routes.heal(number)
-            }
-            if fault != .cut { outages.append(Outage(node: index, time: start...clock.now)) }
+            let leader = await injector.leader()
+            let index = random.once(in: 3) ? random.below(3) : leader ?? 0
+            let faults: [Fault] = [
+                .kill(.node(index), down: .milliseconds(random.below(1500))),
+                .stop(.node(index), lasting: .milliseconds(500 + random.below(5500))),
+                .partition(Partition(.alone, .node(index), .broken), lasting: .milliseconds(random.below(300))),
+            ]
+            let (fault, start) = (faults[random.below(faults.count)], clock.now)
+            await injector.inject(fault)
+            if fault.kind != .partition { outages.append(Outage(node: index, time: start...clock.now)) }
         }
         try await self.waitForProgress(nodes, after: clock.now)
         return outages

@@ -116,7 +116,8 @@ final class FaultInjector: Sendable {
         return leader.flatMap { $0.id > 0 && $0.id <= self.nodes.count ? Int($0.id) - 1 : nil }
     }
 
-    private func inject(_ fault: Fault) async {
+    /// Causes a fault, and returns at its end.
+    func inject(_ fault: Fault) async {
         let leader = await self.leader()
         let now = self.run.clock.now
         self.state.withLock { $0.injected.append((now, fault)) }
