@@ -201,11 +201,12 @@ public final class DqliteNode: Service {
             self.replacement.remember(member.driver.view.configuration)
             if let damage = member.log.damage { throw DqliteNodeError(.engine, "cannot use the log", damage) }
             let state = member.state.current
-            if let message = state.failure { throw DqliteNodeError(.engine, "the node has stopped: \(message)") }
-            return state.mayReplaceData ? state.damage : nil
+            guard let message = state.failure else { return state.mayReplaceData ? state.damage : nil }
+            // Joining reads and writes the identity, and may meet its damage before the scan does.
+            let problem = try? await blocking { directory.identityDamage }
+            throw problem.map { .damage(.dataDirectory, $0) }
+                ?? DqliteNodeError(.engine, "the node has stopped: \(message)")
         } catch {
-            self.member.withLock { $0 = nil }
-            self.clients.withLock { $0 = nil }
             await socket.close()
             throw error
         }

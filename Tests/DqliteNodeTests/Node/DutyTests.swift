@@ -1,3 +1,4 @@
+import DqliteProtocol
 import Foundation
 import Logging
 import NIOCore
@@ -52,6 +53,30 @@ import Testing
             let error = await #expect(throws: DqliteNodeError.self) { try await node.run() }
             #expect(error?.message.contains("identity") == true)
             #expect(self.messages.contains("A background task has failed; stopping the node"))
+        }
+    }
+
+    @Test(arguments: [false, true], [false, true])
+    func nodeRepairsIdentityThatBreaksWhileItJoins(isMissing: Bool, votes: Bool) async throws {
+        try await withNode { first in
+            var configuration = DqliteNodeConfiguration(
+                address: .hostname("127.0.0.1", port: 0), dataDirectory: first.dataDirectory + "-2")
+            (configuration.id, configuration.start) = (2, .join([first.address], role: votes ? .voter : .spare))
+            let dials = Watchers(0)
+            configuration.dial = { [identity = configuration.dataDirectory + "/identity"] _, loop in
+                if dials.current == 0 { #expect((isMissing ? unlink(identity) : truncate(identity, 20)) == 0) }
+                dials.change { $0 += 1 }
+                return ClientBootstrap(group: loop).connect(host: "127.0.0.1", port: first.address.port ?? 0)
+            }
+            let node = DqliteNode(configuration: configuration, logger: Logger(label: "test") { _ in self.log })
+            try await withThrowingTaskGroup { group in
+                group.addTask { try await node.run() }
+                _ = try await node.waitUntilReady()
+                while !self.messages.contains("Serving") { try await Task.sleep(for: .milliseconds(10)) }
+                group.cancelAll()
+            }
+            #expect(self.messages.contains("Moved this node's data aside; receiving a fresh copy"))
+            #expect(try DataDirectory(reading: configuration.dataDirectory).identity()?.nodeID == 2)
         }
     }
 

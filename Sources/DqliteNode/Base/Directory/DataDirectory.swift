@@ -117,6 +117,11 @@ package final class DataDirectory: Sendable {
         }
     }
 
+    /// The damage to the identity of a node that has started, or `nil` if there is none.
+    var identityDamage: String? {
+        do { return try self.identity() == nil ? "\(self.identityPath) is missing" : nil } catch { return error.damage }
+    }
+
     /// Durably records the node to which the directory belongs. Writes only if something changes, so that a node with a
     /// full disk can start. A new directory gets a random ID.
     ///
