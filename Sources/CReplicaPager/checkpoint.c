@@ -170,6 +170,7 @@ void rp_backfill_end(rp_database *database, bool completed) {
         drop_backfilled(database, target);
     }
     database->backfill.is_active = false;
+    if (atomic_load(&database->file.refuses_changes)) rp_file_close(&database->file);
     pthread_mutex_unlock(&database->apply);
 }
 

@@ -178,6 +178,7 @@ int rp_file_open(rp_file *file, const char *path, const rp_file_calls *calls) {
     atomic_init(&file->prompt_reads, RP_PROMPT_READS_WITH_FLAG);
     file->calls = calls != NULL ? *calls : rp_system_calls();
     file->is_directory_synced = false;
+    atomic_init(&file->refuses_changes, false);
     file->path = strdup(path);
     if (file->path == NULL) return SQLITE_NOMEM;
     int rc = open_file(file, 0);
@@ -191,6 +192,7 @@ void rp_file_close(rp_file *file) {
 }
 
 int rp_file_create(rp_file *file) {
+    if (atomic_load(&file->refuses_changes)) return SQLITE_ABORT;
     int rc = SQLITE_OK;
     if (atomic_load_explicit(&file->fd, memory_order_acquire) < 0) {
         rc = open_file(file, O_CREAT);
@@ -298,16 +300,19 @@ bool rp_is_displaced(rp_database *database) {
 }
 
 int rp_file_write_page(rp_file *file, uint32_t pgno, const void *bytes) {
+    if (atomic_load(&file->refuses_changes)) return SQLITE_ABORT;
     return write_all(file, atomic_load(&file->fd), bytes, RP_PAGE_SIZE, (off_t)(pgno - 1) * RP_PAGE_SIZE);
 }
 
 int rp_file_truncate(rp_file *file, uint32_t nPage) {
+    if (atomic_load(&file->refuses_changes)) return SQLITE_ABORT;
     int rc = file->calls.ftruncate(file->calls.context, atomic_load(&file->fd), (off_t)nPage * RP_PAGE_SIZE);
     return rc == 0 ? SQLITE_OK : rp_write_error(SQLITE_IOERR_TRUNCATE);
 }
 
 int rp_file_sync(rp_file *file) {
-    return file->calls.fdatasync(file->calls.context, atomic_load(&file->fd)) == 0 ? SQLITE_OK : SQLITE_IOERR_FSYNC;
+    if (file->calls.fdatasync(file->calls.context, atomic_load(&file->fd)) != 0) return SQLITE_IOERR_FSYNC;
+    return atomic_load(&file->refuses_changes) ? SQLITE_ABORT : SQLITE_OK;
 }
 
 int rp_memory_file(void) {

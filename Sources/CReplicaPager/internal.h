@@ -249,6 +249,7 @@ typedef struct rp_file {
     rp_file_calls calls;
     uint32_t schema_version;  // while the file does not exist
     bool is_directory_synced; // this process has synced the directory since the file was created
+    atomic_bool refuses_changes; // the database is closed, so a backfill that still runs gets SQLITE_ABORT
 } rp_file;
 
 extern const uint8_t rp_template_prefix[112];

@@ -16,16 +16,16 @@ void rp_fail(const char *condition, const char *file, int line) {
 
 // MARK: Opening
 
-static void close_file(rp_database *database) {
+static void unregister(rp_database *database) {
     for (int kind = 0; kind < 2; kind++) {
         if (database->vfs[kind].database != NULL) rp_vfs_unregister(&database->vfs[kind]);
         database->vfs[kind].database = NULL;
     }
-    rp_file_close(&database->file);
 }
 
 static void free_database(rp_database *database) {
-    close_file(database);
+    unregister(database);
+    rp_file_close(&database->file);
     if (database->committed != NULL) rp_view_release(database->committed);
     free(database->file.path);
     rp_checksums_close(&database->checksums);
@@ -82,7 +82,12 @@ int rp_close_file(rp_database *database) {
     if (atomic_load(&database->connections) > 0) return SQLITE_BUSY;
     rp_overlay_doom(database);
     if (atomic_load(&database->batches) > 0) return SQLITE_BUSY;
-    close_file(database);
+    unregister(database);
+    pthread_mutex_lock(&database->apply);
+    atomic_store(&database->file.refuses_changes, true);
+    // A backfill may be in a system call with the descriptor, whose number another file could get.
+    if (!database->backfill.is_active) rp_file_close(&database->file);
+    pthread_mutex_unlock(&database->apply);
     return SQLITE_OK;
 }
 

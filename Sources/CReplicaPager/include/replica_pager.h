@@ -158,7 +158,8 @@ int rp_memory_file(void);
 /// batches. In both cases, the database stays open. In the second case, its overlay is doomed.
 int rp_close(rp_database *database);
 
-/// The same, but keeps the memory until `rp_close`, so that threads that are late can still ask for the state.
+/// The same, but keeps the memory until `rp_close`, so that threads that are late can still ask for the state. A
+/// backfill in progress begins no further change, and keeps the file locked until it ends.
 int rp_close_file(rp_database *database);
 
 typedef struct rp_statistics {
@@ -427,6 +428,7 @@ uint64_t rp_backfill_digest(rp_database *database);
 /// Writes the pages and syncs the file. It holds no lock, so all other operations continue. Returns SQLITE_FULL if the
 /// disk is full, SQLITE_IOERR_WRITE, SQLITE_IOERR_TRUNCATE, SQLITE_CANTOPEN, or SQLITE_NOMEM; a later backfill may
 /// succeed. After SQLITE_IOERR_FSYNC or SQLITE_IOERR_DIR_FSYNC, the content of the file is unknown, so never try again.
+/// Returns SQLITE_ABORT after `rp_close_file`.
 int rp_backfill_run(rp_database *database);
 
 /// Frees the images that the backfill in progress would not write, because newer ones supersede them. No later backfill

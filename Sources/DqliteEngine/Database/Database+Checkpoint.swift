@@ -173,7 +173,7 @@ extension Database {
                 // The contents of the file are now unknown. Redo repairs them from the log, but only after a restart.
                 self.state.withLock { $0.checkpoint.stop() }
                 self.parts.events(.failed(EngineError(code: UInt64(result.value), message: text)))
-            } else {
+            } else if result.value != SQLITE_ABORT {
                 self.reportCheckpoint(text)
             }
             return false

@@ -591,6 +591,7 @@ int pager_behavior(const char *directory) {
     readers_notice_a_reset(directory);
     superseded_pages_are_freed(directory);
     failed_backfill_is_harmless(directory);
+    check_closing(directory);
     invalid_entries_are_rejected(directory);
     lock_byte_page_is_skipped(directory);
     many_frames(directory);

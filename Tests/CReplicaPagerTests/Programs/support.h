@@ -60,7 +60,8 @@ void free_entry(entry *e);
 int apply_entry(rp_database *database, const entry *e, uint64_t index);
 void expect_same_file(const char *path, const char *other, const char *what);
 
-void check_scans(const char *directory);  // see scans.c
-void check_spills(const char *directory); // see spills.c
+void check_closing(const char *directory); // see closing.c
+void check_scans(const char *directory);   // see scans.c
+void check_spills(const char *directory);  // see spills.c
 
 #endif
