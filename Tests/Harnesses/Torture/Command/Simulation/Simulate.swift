@@ -172,7 +172,10 @@ struct Simulate: AsyncParsableCommand {
         }
         defer {
             if self.torture.keep { printLine("The files are in \(directory)") }
-            if !self.torture.keep { try? FileManager.default.removeItem(atPath: directory) }
+            // The nodes of a canceled seed end a moment after its process, and create files until then.
+            for _ in 0..<100 where !self.torture.keep && FileManager.default.fileExists(atPath: directory) {
+                try? FileManager.default.removeItem(atPath: directory)
+            }
         }
         // Swift's handler for crashes would wait for threads that never get a turn.
         var variables = ["LD_PRELOAD": self.library, "SIMULATED_SEED": "\(seed)", "SWIFT_BACKTRACE": "enable=no"]
