@@ -79,15 +79,21 @@ struct SimulatedRun: Sendable {
                 if plan.loads.contains(.sql) {
                     group.addTask { await self.generatedSQL.perform(seed: self.seed &* 43) }
                 }
+                // Getting the client of a database needs a leader, so do it before the faults begin.
                 for number in 1...3 where plan.loads.contains(.tenants) {
-                    group.addTask { try await self.runTenant(number, client) }
+                    let name = "tenant-\(number).db"
+                    let own = try await client.database(named: name)
+                    group.addTask { try await self.runTenant(number, of: name, own) }
                 }
                 if plan.loads.contains(.sessions) {
                     group.addTask {
                         try await SimulatedOperator(client: client, cluster: self.cluster).run(seed: ~self.seed)
                     }
                 }
-                if plan.hasCrowd { group.addTask { try await self.overload(client) } }
+                if plan.hasCrowd {
+                    let own = try await client.database(named: "crowd.db")
+                    group.addTask { try await self.overload(own) }
+                }
                 if plan.loads.contains(.marks) {
                     group.addTask { while !self.run.isOver { try await self.checkDurability(client) } }
                 }
@@ -181,17 +187,14 @@ struct SimulatedRun: Sendable {
             logger: self.cluster.logger)
     }
 
-    private func runTenant(_ number: Int, _ client: DqliteClient) async throws {
-        let name = "tenant-\(number).db"
-        var tenant = SimulatedTenant(
-            name, try await client.database(named: name), in: self.cluster, seed: self.seed &* 7 &+ UInt64(number))
+    private func runTenant(_ number: Int, of name: String, _ client: DqliteClient) async throws {
+        var tenant = SimulatedTenant(name, client, in: self.cluster, seed: self.seed &* 7 &+ UInt64(number))
         try await tenant.run()
         await self.require("\(name) cannot be read") { if await !tenant.read() { throw CancellationError() } }
     }
 
     /// Overloads a database in phases, until the faults end.
-    private func overload(_ client: DqliteClient) async throws {
-        let database = try await client.database(named: "crowd.db")
+    private func overload(_ database: DqliteClient) async throws {
         await self.require("crowd.db cannot be created") { try await database.execute(Crowd.schema) }
         let crowd = Crowd([database])
         var calls: [Crowd.Call] = []
