@@ -51,6 +51,21 @@ struct EngineSnapshotTests {
         #expect(failure { try TestSession.result(of: closed) }?.code == FailureCode.interrupted)
     }
 
+    @Test(arguments: [
+        "SELECT x FROM b", "SELECT y FROM a", "EXPLAIN SELECT x FROM a", "PRAGMA table_info(b)", "PRAGMA table_list",
+    ])
+    func responseThatShowsOnlyTheSchemaOpensTheSnapshot(sql: String) throws {
+        let engine = try TestEngine()
+        let (writer, observer) = (try engine.session(), try engine.session())
+        defer { for session in [writer, observer] { session.close() } }
+        _ = try writer.exec("CREATE TABLE a (x); INSERT INTO a VALUES (1)")
+        #expect(((try? self.read(sql, in: observer)) == nil) == sql.hasPrefix("SELECT"))
+        _ = try writer.exec("CREATE TABLE b (x); ALTER TABLE a ADD y; UPDATE a SET x = 2")
+        #expect(try self.read("SELECT * FROM a", in: observer) == [[.integer(1)]])
+        _ = try TestSession.result(of: self.awaitChange(in: observer))
+        #expect(try self.read("SELECT * FROM a", in: observer) == [[.integer(2), .null]])
+    }
+
     @Test func damageEndsWaitsAndFailsTheNextRead() throws {
         let engine = try TestEngine()
         let (waiter, reader) = (try engine.session(), try engine.session())

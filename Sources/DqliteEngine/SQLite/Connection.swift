@@ -470,7 +470,8 @@ final class Connection {
     func refreshSchema() -> Bool {
         self.authorizer.isOff = true
         defer { self.authorizer.isOff = false }
-        guard self.isInAutocommit || self.hasSnapshot else {
+        // On the committed view, nothing writes, and all responses of a transaction must show one state.
+        guard self.isInAutocommit || self.hasSnapshot || self.view == .committed else {
             // Reading a table would open the snapshot of the transaction, and later writes could then fail. If a table
             // is missing, SQLite also checks the schema, but keeps no snapshot.
             sqlite3_exec(self.handle, "SELECT 1 FROM main.\"dqlite engine\"", nil, nil, nil)
