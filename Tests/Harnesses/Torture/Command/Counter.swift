@@ -42,7 +42,7 @@ struct Counter: AsyncParsableCommand {
                 client in
                 let injector = FaultInjector(
                     nodes: nodes, routes: routes, client: client, run: run, isVerbose: false, hasPlantedDefect: false)
-                return try await self.check(nodes, self.injectFaults(with: injector), client)
+                return try await self.check(nodes, self.injectFaults(with: injector, client), client)
             }
         } catch {
             problems = ["the run could not be completed: \(String(reflecting: error))"]
@@ -58,14 +58,17 @@ struct Counter: AsyncParsableCommand {
         printLine("Every number appeared once, and the healthy copies saw no error.")
     }
 
-    private func injectFaults(with injector: FaultInjector) async throws -> [Outage] {
+    private func injectFaults(with injector: FaultInjector, _ client: DqliteClient) async throws -> [Outage] {
         let (nodes, clock) = (injector.nodes, injector.run.clock)
         var random = SeededRandom(seed: self.order)
         var outages: [Outage] = []
         for _ in 0..<self.count {
             try await self.waitForProgress(nodes, after: clock.now)
-            let leader = await injector.leader()
-            let index = random.once(in: 3) ? random.below(3) : leader ?? 0
+            // Unlike the injector's own search, this one fails the run if it finds no leader.
+            let leader = try await client.withConnection(options: .init(timeout: .seconds(30))) {
+                try await $0.leader()
+            }
+            let index = random.once(in: 3) ? random.below(3) : Int(leader?.id ?? 1) - 1
             let faults: [Fault] = [
                 .kill(.node(index), down: .milliseconds(random.below(1500))),
                 .stop(.node(index), lasting: .milliseconds(500 + random.below(5500))),
