@@ -114,7 +114,7 @@ import Testing
 
         func snapshotReceiver(from node: NodeID) -> any ChannelHandler {
             SnapshotReceiver(
-                directory: self.directory, threads: DiskThreads(pool: nil), accept: { $1.succeed(()) },
+                directory: self.directory, threads: .ofEventLoop, accept: { $1.succeed(()) },
                 completed: { _ in })
         }
     }

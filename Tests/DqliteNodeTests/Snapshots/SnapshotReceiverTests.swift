@@ -26,7 +26,7 @@ import Testing
             #expect(try self.follower.open() == nil)
             self.directory = self.follower.directory!
             self.receiver = SnapshotReceiver(
-                directory: self.directory, threads: DiskThreads(pool: nil), step: step, accept: accept
+                directory: self.directory, threads: .ofEventLoop, step: step, accept: accept
             ) { [outcomes] in outcomes.add($0) }
             try self.channel.pipeline.syncOperations.addHandler(self.receiver)
             try self.channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()

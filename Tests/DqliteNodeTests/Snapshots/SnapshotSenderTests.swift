@@ -17,7 +17,7 @@ import Testing
         init(_ source: FakeSource = FakeSource(FakeSource.standard()), _ settings: SnapshotSettings = .init()) throws {
             self.sender = SnapshotSender(
                 source: source, term: Term(3), metadata: SnapshotContent.metadata(at: LogIndex(9), term: Term(2)),
-                settings: settings, threads: DiskThreads(pool: nil)
+                settings: settings, threads: .ofEventLoop
             ) { [outcomes] in outcomes.add($0) }
             try self.channel.pipeline.syncOperations.addHandler(self.sender)
             try self.channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()

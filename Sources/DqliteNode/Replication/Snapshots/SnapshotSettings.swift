@@ -33,22 +33,13 @@ package struct DiskThreads: Sendable {
             _ work: @escaping @Sendable () -> (@Sendable () -> Void), _ cancel: @escaping @Sendable () -> Void
         ) -> Void
 
-    /// The thread pool. If both this and `simulation` are `nil`, as in tests, the event loop does the work.
-    private let pool: NIOThreadPool?
     private let simulation: Simulation?
 
-    init(pool: NIOThreadPool?) {
-        self.pool = pool
-        self.simulation = nil
-    }
+    /// - Parameter simulation: The replacement for NIO's thread pool, or `nil` to use that pool.
+    package init(simulation: Simulation?) { self.simulation = simulation }
 
-    package init(simulation: @escaping Simulation) {
-        self.pool = nil
-        self.simulation = simulation
-    }
-
-    static var shared: DiskThreads { DiskThreads(pool: .singleton) }
-    package static var ofEventLoop: DiskThreads { DiskThreads(pool: nil) }
+    static var shared: DiskThreads { DiskThreads(simulation: nil) }
+    package static var ofEventLoop: DiskThreads { DiskThreads { work, _ in work()() } }
 
     /// Runs a closure on a thread, and returns its result to the event loop.
     func run<Success: Sendable>(
@@ -63,7 +54,6 @@ package struct DiskThreads: Sendable {
                 }, { promise.fail(ChannelError.eof) })
             return promise.futureResult
         }
-        guard let pool = self.pool else { return eventLoop.makeCompletedFuture(withResultOf: body) }
-        return pool.runIfActive(eventLoop: eventLoop, body)
+        return NIOThreadPool.singleton.runIfActive(eventLoop: eventLoop, body)
     }
 }
