@@ -20,6 +20,8 @@ package struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     package var awaitsDefinition = false
     /// Whether the write was refused because of an overload.
     package var isOverload = false
+    /// Whether a file operation has found the disk full. The code `full` also stands for other limits.
+    package var lacksSpace = false
     /// The effects of the request, if it has asked for them.
     package var end: StatementEnd?
 

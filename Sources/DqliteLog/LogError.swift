@@ -2,7 +2,7 @@ package import DqliteFiles
 package import DqliteRaft
 
 /// An error from the log.
-package enum LogError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum LogError: StorageError, Hashable, Sendable, CustomStringConvertible {
     /// The disk is full. The log rejected the operation and is unchanged. A later attempt may succeed.
     case noSpace(FileError)
     /// The log could not create a file for new records. It rejected the operation and is unchanged.
@@ -51,5 +51,13 @@ extension LogError {
 
     static func missing(_ file: String) -> Self { .damaged(file: file, offset: 0, reason: "the file is missing") }
 
-    var isDamage: Bool { if case .damaged = self { true } else { false } }
+    package var isDamage: Bool { if case .damaged = self { true } else { false } }
+
+    /// Where the file system copies on write, even a write into allocated space can fail in this way.
+    package var lacksSpace: Bool {
+        switch self {
+        case .noSpace(let error), .failed(let error): error.lacksSpace
+        default: false
+        }
+    }
 }

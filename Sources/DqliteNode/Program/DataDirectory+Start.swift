@@ -46,7 +46,8 @@ extension DataDirectory {
     ///
     /// - Parameter newest: The newest configuration in the log.
     func makeGreeter(
-        of node: Greeter.Node, in newest: Configuration?, logger: Logger, failed: @escaping @Sendable (String) -> Void
+        of node: Greeter.Node, in newest: Configuration?, logger: Logger,
+        failed: @escaping @Sendable (DqliteNodeError) -> Void
     ) throws -> Greeter {
         let cluster = try newest.flatMap { try self.identity()?.cluster(with: $0) }
         var greeted = node

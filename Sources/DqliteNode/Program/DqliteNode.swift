@@ -116,7 +116,7 @@ public final class DqliteNode: Service {
 
     /// Runs one member after another, until the service ends or the node has to stop.
     private func serve(at address: SocketAddress, backingUpTo storage: (any DqliteBackupStorage)?) async throws {
-        var place = Place(address: address)
+        var (place, pause) = (Place(address: address), Duration?.none)
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
         // After damage, the node starts again with an empty directory.
         while true {
@@ -129,16 +129,13 @@ public final class DqliteNode: Service {
                 try await self.replacement.recallMembers(fromLog: directory.log)
                 let hasLeader = try await self.replacement.waitForLeader(after: error, as: place.id, founders)
                 damage = hasLeader ? error.damage.map { Damage(problem: $0) } : nil
-            } catch let error as DqliteNodeError where directory.isRepairing {
-                if try await self.replacement.waitForSpace(after: error, in: directory) { continue }
+            } catch let error as DqliteNodeError where error.lacksSpace && directory.isRepairing {
+                if await self.replacement.waitForSpace(after: error, in: directory, pause: &pause) { continue }
                 return
             }
             guard let damage, !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
-            do throws(DqliteNodeError) {
-                try await self.replacement.setAside(damage, in: directory)
-            } catch {
-                guard try await self.replacement.waitForSpace(after: error, in: directory) else { return }
-            }
+            guard try await self.replacement.setAside(damage, in: directory) else { return }
+            pause = nil
         }
     }
 
@@ -199,13 +196,13 @@ public final class DqliteNode: Service {
             }
             await Self.end(member)
             self.replacement.remember(member.driver.view.configuration)
-            if let damage = member.log.damage { throw DqliteNodeError(.engine, "cannot use the log", damage) }
+            if let error = member.log.failure, error.isDamage || error.lacksSpace {
+                throw DqliteNodeError(.engine, "cannot use the log", error)
+            }
             let state = member.state.current
-            guard let message = state.failure else { return state.mayReplaceData ? state.damage : nil }
-            // Joining reads and writes the identity, and may meet its damage before the scan does.
-            let problem = try? await blocking { directory.identityDamage }
-            throw problem.map { .damage(.dataDirectory, $0) }
-                ?? DqliteNodeError(.engine, "the node has stopped: \(message)")
+            guard var failure = state.failure else { return state.mayReplaceData ? state.damage : nil }
+            failure.message = "the node has stopped: \(failure)"
+            throw failure
         } catch {
             await socket.close()
             throw error
@@ -235,8 +232,8 @@ public final class DqliteNode: Service {
             group.cancelAll()
         }
         // A damaged log is reported together with its repair.
-        if let message = member.state.current.failure, member.log.damage == nil {
-            self.logger.critical("The node has failed", metadata: ["error": "\(message)"])
+        if let failure = member.state.current.failure, member.log.damage == nil {
+            self.logger.critical("The node has failed", metadata: ["error": "\(failure)"])
         }
     }
 

@@ -57,7 +57,7 @@ final class Member: Sendable {
         in directory: DataDirectory, _ surroundings: Surroundings, metrics: NodeMetrics
     ) throws {
         let (logger, state) = (surroundings.logger, surroundings.watchers.makeMemberState())
-        let failed: @Sendable (String) -> Void = { state.fail($0) }
+        let failed: @Sendable (DqliteNodeError) -> Void = { state.fail($0) }
         let log = try directory.openLog(of: node, configuration, logger: logger)
         let data = LocalData(directory: directory, log: log, engines: EngineSlot())
         var start: Raft.Start
@@ -144,7 +144,9 @@ final class Member: Sendable {
         ) { [weak repairer, state] event in
             switch event {
             case .damaged(let database, let problem): repairer?.found(problem, in: DatabaseKey(database))
-            case .failed(let error): state.fail(DqliteNodeError(.engine, "the storage has failed", error).message)
+            case .failed(let error):
+                // Keep only the words, because no error of one database may cost the node its other data (rule 45).
+                state.fail(DqliteNodeError(.engine, DqliteNodeError(.engine, "the storage has failed", error).message))
             default: engineLog.record(event)
             }
         }

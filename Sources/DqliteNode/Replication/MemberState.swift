@@ -21,7 +21,7 @@ struct MemberState: Equatable, Sendable {
     /// Whether the node is damaged, and the cluster no longer depends on its data.
     var mayReplaceData = false
     /// The first reason why the node has failed.
-    var failure: String?
+    var failure: DqliteNodeError?
 
     /// Whether the member has to stop before its service does.
     var mustEnd: Bool { self.failure != nil || self.mayReplaceData }
@@ -57,5 +57,5 @@ struct Removal: Equatable, Sendable {
 
 extension Watchers<MemberState> {
     /// Stops the node for a reason. Call this on any thread.
-    func fail(_ reason: String) { self.change { $0.failure = $0.failure ?? reason } }
+    func fail(_ reason: DqliteNodeError) { self.change { $0.failure = $0.failure ?? reason } }
 }

@@ -102,10 +102,10 @@ import Testing
         canceled.cancel()
         await #expect(throws: CancellationError.self) { try await canceled.value }
         async let hasEnded = state.wait(until: { $0.mustEnd })
-        state.fail("first")
-        state.fail("second")
+        state.fail(DqliteNodeError(.engine, "first"))
+        state.fail(DqliteNodeError(.engine, "second"))
         #expect(try await hasEnded)
-        #expect(state.current.failure == "first")
+        #expect(state.current.failure?.message == "first")
     }
 
     @Test func pausesDoubleUpToTheLimit() {

@@ -30,7 +30,7 @@ import Testing
                     needsSecret: needsSecret),
                 cluster: cluster, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
             ) { [reason] in
-                reason.set($0)
+                reason.set($0.message)
             } join: {
                 joined.append($0)
             }

@@ -103,6 +103,36 @@ def full_followers(dqlite: str) -> str:
         return f"the write fails after {failed:.1f} s, with {elections} elections; healthy {rest:.1f} s after the end"
 
 
+def repair_with_failure(cluster: Cluster, node: Node, call: int) -> bool:
+    """Lets a node replace its data, while one call finds the disk full. Returns whether the repair has reached it."""
+    node.local.kill()
+    node.local.log.write_text("")
+    (node.folder / "identity").write_text("damaged")
+    countdown = node.folder.with_suffix(".countdown")
+    countdown.write_bytes(bytes(call))
+    cluster.start(node)
+    wait_until(lambda: "This node is repaired" in node.log or node.local.process.poll() is not None, limit=60)
+    if "This node is repaired" not in node.log:
+        raise SystemExit(f"the node has ended, because call {call} of its repair found no space")
+    return not countdown.exists()
+
+
+def repair_without_space(dqlite: str) -> str:
+    with running(dqlite, 3, ["--log-segment-size", "1MiB", "--checkpoint-pages", "100"], is_faulty=True) as cluster:
+        leader = cluster.leader()
+        fill(leader, 0)
+        node, session, calls = cluster.others(leader)[0], Session(leader.port), 0
+        # The log keeps only the last 4096 entries.
+        for _ in range(6000):
+            session.run("REPLACE INTO t (rowid, a) VALUES (1, random())")
+        while repair_with_failure(cluster, node, calls):
+            calls += 1
+        if "Installed a snapshot" not in node.log:
+            raise SystemExit("the repairs have needed no snapshot")
+        subprocess.run([dqlite, "verify", "--members", cluster.members], check=True, capture_output=True)
+        return f"a repair ends with equal copies, whichever of its {calls} calls finds the disk full"
+
+
 def hung_disk(dqlite: str) -> str:
     with running(dqlite, 3, SMALL_LOG, is_faulty=True) as cluster:
         leader = cluster.leader()
@@ -190,7 +220,7 @@ def round_trips(dqlite: str) -> str:
 if __name__ == "__main__":
     if len(sys.argv) < 2:
         sys.exit(__doc__)
-    disks = full_disk, follower_cannot_apply, full_followers, hung_disk
+    disks = full_disk, follower_cannot_apply, full_followers, repair_without_space, hung_disk
     for scenario in frozen_sender, *disks, slow_link, busy_snapshot, distant_member, round_trips:
         if scenario.__name__ in sys.argv[2:] or len(sys.argv) == 2:
             print(f"{scenario.__name__}: {scenario(sys.argv[1])}", flush=True)

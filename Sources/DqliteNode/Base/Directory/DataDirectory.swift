@@ -117,11 +117,6 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    /// The damage to the identity of a node that has started, or `nil` if there is none.
-    var identityDamage: String? {
-        do { return try self.identity() == nil ? "\(self.identityPath) is missing" : nil } catch { return error.damage }
-    }
-
     /// Durably records the node to which the directory belongs. Writes only if something changes, so that a node with a
     /// full disk can start. A new directory gets a random ID.
     ///
@@ -201,7 +196,7 @@ package final class DataDirectory: Sendable {
 
     /// Durably replaces a file, so that a crash leaves either the old content or the new one.
     func replace(_ file: String, with bytes: [UInt8]) throws(DqliteNodeError) {
-        do { try Files.replace(file, with: bytes) } catch { throw DqliteNodeError(.dataDirectory, "\(error)") }
+        do { try Files.replace(file, with: bytes) } catch { throw DqliteNodeError(.dataDirectory, error) }
     }
 }
 

@@ -1,8 +1,9 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 
-extension DqliteNodeError {
+extension DqliteNodeError: StorageError {
     /// Returns the error for a file that is damaged or missing. The data directory may contain the only copy of some
     /// data, so the advice never destroys it.
     static func damage(_ code: Code, _ problem: String) -> DqliteNodeError {
@@ -34,6 +35,13 @@ extension DqliteNodeError {
         case let error as SnapshotError where error.code == .damaged: self = .damage(code, "\(context): \(error)")
         default: self.init(code, "\(context): \(error)")
         }
+        self.lacksSpace = error.isLackOfSpace
+    }
+
+    /// Converts an error, and keeps its words and its cause.
+    init(_ code: Code, _ error: any Error) {
+        self.init(code, "\(error)")
+        (self.damage, self.lacksSpace) = ((error as? Self)?.damage, error.isLackOfSpace)
     }
 }
 

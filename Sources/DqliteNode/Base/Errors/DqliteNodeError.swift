@@ -39,6 +39,7 @@ public struct DqliteNodeError: Error, Hashable, Sendable, CustomStringConvertibl
     public var message: String
     /// The problem of a file, or `nil` if the error is not about damage.
     var damage: String?
+    package var lacksSpace = false
 
     package init(_ code: Code, _ message: String) {
         self.code = code

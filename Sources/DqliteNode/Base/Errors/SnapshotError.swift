@@ -1,5 +1,7 @@
+import DqliteFiles
+
 /// An error while sending, receiving, or installing a snapshot.
-package struct SnapshotError: Error, Hashable, Sendable, CustomStringConvertible {
+package struct SnapshotError: StorageError, Hashable, Sendable, CustomStringConvertible {
     package enum Code: Hashable, Sendable {
         /// The other node has violated the protocol.
         case malformed
@@ -28,16 +30,16 @@ package struct SnapshotError: Error, Hashable, Sendable, CustomStringConvertible
     package var code: Code
     /// A human-readable description of the error.
     package var message: String
+    package let lacksSpace: Bool
 
-    package init(_ code: Code, _ message: String) {
-        self.code = code
-        self.message = message
+    package init(_ code: Code, _ message: String, cause: (any Error)? = nil) {
+        (self.code, self.message, self.lacksSpace) = (code, message, cause?.isLackOfSpace ?? false)
     }
 
     package var description: String { self.message }
 
     /// Runs file operations, and converts their error.
     static func onDisk<Value>(_ body: () throws -> Value) throws(SnapshotError) -> Value {
-        do { return try body() } catch { throw error as? SnapshotError ?? SnapshotError(.disk, "\(error)") }
+        do { return try body() } catch { throw error as? Self ?? Self(.disk, "\(error)", cause: error) }
     }
 }

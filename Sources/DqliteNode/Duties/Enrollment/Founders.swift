@@ -49,11 +49,8 @@ struct Founders: Sendable {
         return (try? await blocking { discovery.founders(now: .now) }) ?? self
     }
 
-    /// Returns the ID that the list sets for the node with this configuration, or `nil` if it sets none.
-    func id(of configuration: DqliteNodeConfiguration) -> UInt64? {
-        let address = (configuration.advertisedAddress ?? configuration.address).description
-        return self.list.first { $0.address == address }?.id
-    }
+    /// Returns the ID that the list sets for the node at an address, or `nil` if it sets none.
+    func id(of address: String) -> UInt64? { self.list.first { $0.address == address }?.id }
 
     /// Returns the role of the node at an address.
     func role(of address: String) -> Configuration.Role { self.list.first { $0.address == address }?.role ?? .voter }

@@ -13,13 +13,18 @@ import Synchronization
 ///
 /// It outlives the member, and acts while there is none.
 final class DataReplacement: Sendable {
-    private let configuration: DqliteNodeConfiguration
+    private let id: (configured: UInt64?, fallback: UInt64)
+    private let address: String
+    private let addressesToJoin: [String]
+    private let segmentSize: Int
     private let peers: PeerClient
     private let logger: Logger
     private let formerMembers = Mutex<[String]>([])
 
     init(_ configuration: DqliteNodeConfiguration, peers: PeerClient, logger: Logger) {
-        (self.configuration, self.peers, self.logger) = (configuration, peers, logger)
+        (self.id, self.address) = ((configuration.id, configuration.defaultID), configuration.ownAddress)
+        (self.addressesToJoin, self.peers, self.logger) = (configuration.start.addressesToJoin, peers, logger)
+        self.segmentSize = configuration.storage.logSegmentSize
     }
 
     /// The addresses of the members, as the node knew them before it found damage.
@@ -37,9 +42,9 @@ final class DataReplacement: Sendable {
         }
         if let identity { try await self.checkIsNoCopy(identity, in: directory, founders) }
         if directory.isRepairing { try await self.recallMembers(fromLog: directory.damaged + "/log") }
-        var chosen = self.configuration.id ?? founders?.id(of: self.configuration) ?? identity?.nodeID ?? last
+        var chosen = self.id.configured ?? founders?.id(of: self.address) ?? identity?.nodeID ?? last
         if chosen == nil, founders?.discovery == nil || directory.isRepairing { chosen = await self.formerID(founders) }
-        return chosen ?? directory.formerID ?? self.configuration.defaultID
+        return chosen ?? directory.formerID ?? self.id.fallback
     }
 
     /// Returns the ID of the member with this node's address, or `nil` if no other node knows such a member.
@@ -47,10 +52,9 @@ final class DataReplacement: Sendable {
     /// With this ID, a node that has lost its data returns to its cluster, even if the ID was derived from an earlier
     /// address.
     private func formerID(_ founders: Founders?) async -> UInt64? {
-        let own = self.configuration.ownAddress
         for seed in self.otherAddresses(founders) {
             let members = (try? await self.peers.ask(seed, ClusterRequest.members))?.servers ?? []
-            if let member = members.first(where: { $0.address == own }) { return member.serverID }
+            if let member = members.first(where: { $0.address == self.address }) { return member.serverID }
         }
         return nil
     }
@@ -70,9 +74,9 @@ final class DataReplacement: Sendable {
 
     /// The addresses at which this node can ask for its cluster.
     private func otherAddresses(_ founders: Founders?) -> [String] {
-        let configured = founders?.list.map(\.address) ?? self.configuration.start.addressesToJoin
+        let configured = founders?.list.map(\.address) ?? self.addressesToJoin
         let all = Set(configured + self.formerMembers.withLock { $0 })
-        return all.subtracting([self.configuration.ownAddress]).sorted()
+        return all.subtracting([self.address]).sorted()
     }
 
     /// Throws if the identity was copied from a member that is running, and another member belongs at this address.
@@ -82,7 +86,7 @@ final class DataReplacement: Sendable {
         guard self.otherAddresses(founders).contains(identity.address) else { return }
         guard let owner = try? await self.peers.ask(identity.address, VerifyRequest(), timeout: .seconds(5)),
             owner.copy.serverID == identity.nodeID,
-            let own = owner.servers.first(where: { $0.address == self.configuration.ownAddress }),
+            let own = owner.servers.first(where: { $0.address == self.address }),
             own.serverID != identity.nodeID
         else { return }
         throw DqliteNodeError.damage(
@@ -109,38 +113,39 @@ final class DataReplacement: Sendable {
                 let addresses = self.otherAddresses(await founders?.refreshed())
                 let members = try? await self.peers.askLeader(knownTo: addresses, ClusterRequest.members)
                 // Another cluster may be running at these addresses.
-                let own = self.configuration.ownAddress
-                return members?.response.servers.contains { $0.serverID == id || $0.address == own } ?? false
+                return members?.response.servers.contains { $0.serverID == id || $0.address == self.address } ?? false
             }
         }
         return hasLeader != nil
     }
 
-    /// Waits until the disk has space for a new log, because the replacement of the data has failed. The program may
-    /// use the other nodes meanwhile.
+    /// Waits until a full disk has space for a new log. The program may use the other nodes meanwhile.
     ///
+    /// - Parameter pause: The last pause of this repair. They grow, because the free space does not show a quota.
     /// - Returns: `false` if the service has ended in the meantime.
-    /// - Throws: `error` if the disk has that space already.
-    func waitForSpace(after error: DqliteNodeError, in directory: DataDirectory) async throws -> Bool {
-        let needed = 2 * self.configuration.log.segmentSize
-        @Sendable func hasSpace() -> Bool { DiskSpace(at: directory.path)?.free ?? .max >= needed }
-        if try await blocking(hasSpace) { throw error }
+    func waitForSpace(after error: any Error, in directory: DataDirectory, pause: inout Duration?) async -> Bool {
+        let (needed, next) = (2 * self.segmentSize, Duty.backoff.pause(after: pause))
+        pause = next
         self.logger.error(
             "The repair of this node waits for disk space", metadata: ["error": "\(error)", "bytes": "\(needed)"])
         let wait: Void? = try? await cancelWhenGracefulShutdown {
-            try await Backoff().retry { try await blocking(hasSpace) }
+            try await Task.sleep(for: next)
+            try await Backoff().retry { try await blocking { DiskSpace(at: directory.path)?.free ?? .max >= needed } }
         }
         return wait != nil
     }
 
-    /// Moves the data aside, so that the node starts empty.
-    func setAside(_ damage: Damage, in directory: DataDirectory) async throws(DqliteNodeError) {
-        do {
-            try await blocking { try directory.setAside(damage) }
-        } catch {
-            throw DqliteNodeError.damage(.dataDirectory, "\(damage.problem), and the repair has failed: \(error)")
+    /// Moves the data aside, so that the node starts empty. Returns `false` if the service has ended first.
+    func setAside(_ damage: Damage, in directory: DataDirectory) async throws -> Bool {
+        var pause: Duration?
+        while case .failure(let error) = try await blocking({ Result { try directory.setAside(damage) } }) {
+            guard error.isLackOfSpace else {
+                throw DqliteNodeError.damage(.dataDirectory, "\(damage.problem), and the repair has failed: \(error)")
+            }
+            guard await self.waitForSpace(after: error, in: directory, pause: &pause) else { return false }
         }
         self.logger.warning(
             "Moved this node's data aside; receiving a fresh copy", metadata: ["file.path": "\(directory.damaged)"])
+        return true
     }
 }

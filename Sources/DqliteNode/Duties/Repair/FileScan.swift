@@ -46,9 +46,10 @@ final class FileScan: Sendable {
             if position.isComplete { break }
             try await Task.sleep(for: pause * max(1, position.pagesRead - before.pagesRead) / (Self.scanStep / 4096))
         }
-        let problem = try await blocking { self.data.directory.identityDamage }
-        if let problem { return self.member.found(Damage(problem: problem)) }
         do {
+            guard try await blocking({ try self.data.directory.identity() }) != nil else {
+                throw DqliteNodeError.damage(.dataDirectory, "\(self.data.directory.identityPath) is missing")
+            }
             // A single node continues, because only its memory may still have all the data. So does one that can still
             // store entries, because the others may need its vote (rule 46).
             let (isAlone, awaitsTurn) = (

@@ -164,7 +164,7 @@ final class Repairer: Sendable {
             self.member.logger.warning(
                 "This node is repaired; compare its data with the old copy, which it has kept",
                 metadata: ["file.path": "\(kept)"])
-        } catch let error as FileError {
+        } catch let error as FileError where !error.lacksSpace {
             self.member.logger.warning("Cannot remove the damaged files", metadata: ["error": "\(error)"])
         }
     }

@@ -75,13 +75,13 @@ package final class Applier: Sendable {
     /// Called when the node starts or stops serving clients.
     private let servingChanged: @Sendable (Bool) -> Void
     /// Called with the reason if the state of the engine is invalid. The node must stop.
-    private let failed: @Sendable (String) -> Void
+    private let failed: @Sendable (DqliteNodeError) -> Void
     /// Called with the index of each applied entry.
     private let progressed: @Sendable (LogIndex) -> Void
 
     package init(
         applied: LogIndex, newest: NewestIndex = NewestIndex(), servingChanged: @escaping @Sendable (Bool) -> Void,
-        failed: @escaping @Sendable (String) -> Void, progressed: @escaping @Sendable (LogIndex) -> Void
+        failed: @escaping @Sendable (DqliteNodeError) -> Void, progressed: @escaping @Sendable (LogIndex) -> Void
     ) {
         self.appliedIndex = Atomic(applied.rawValue)
         self.newest = newest
@@ -241,7 +241,7 @@ package final class Applier: Sendable {
             } catch {
                 // Later entries depend on this one, so apply nothing more.
                 self.state.withLock { $0.isStopped = true }
-                self.failed(error.message)
+                self.failed(DqliteNodeError(.engine, error.message))
             }
         case .lead(let entry):
             engine.skip(entry.index)

@@ -18,7 +18,7 @@ package final class RaftDriver: Replicator {
     /// Callbacks of the driver to its node. They are called on any thread and must not block.
     package struct Delegate: Sendable {
         /// Called with the reason when the node has to stop.
-        var failed: @Sendable (String) -> Void
+        var failed: @Sendable (DqliteNodeError) -> Void
         var viewChanged: @Sendable (ClusterView) -> Void = { _ in }
         /// Called when the node starts or stops serving clients.
         var servingChanged: @Sendable (Bool) -> Void = { _ in }
@@ -330,7 +330,7 @@ package final class RaftDriver: Replicator {
         for stream in actions.droppedStreams { self.delegate.streamDropped(stream) }
         if let term = actions.abandonsSnapshotsBefore { self.delegate.abandonSnapshots(term) }
         for notice in actions.notices { self.delegate.noticed(notice) }
-        if let failure = actions.failure { self.delegate.failed(failure) }
+        if let failure = actions.failure { self.delegate.failed(DqliteNodeError(.engine, failure)) }
         if actions.mayReplaceData { self.delegate.mayReplaceData() }
         if let index = actions.checkpointsThrough { self.engines.hastenCheckpoints(through: index) }
         if actions.releasesSpare { self.log.releaseSpare() }
@@ -525,7 +525,7 @@ extension RaftDriver: Cluster {
 
 extension RaftDriver.Delegate {
     /// Creates the delegate of a node that sends and receives snapshots.
-    package init(_ snapshots: Snapshots, failed: @escaping @Sendable (String) -> Void) {
+    package init(_ snapshots: Snapshots, failed: @escaping @Sendable (DqliteNodeError) -> Void) {
         self.init(
             failed: failed, snapshotNeeded: { snapshots.needed(by: $0) }, streamDropped: { snapshots.dropped($0) },
             abandonSnapshots: { snapshots.abandon(before: $0) })

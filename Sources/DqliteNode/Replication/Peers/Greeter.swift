@@ -69,7 +69,7 @@ package final class Greeter: Sendable {
     private let keys: PeerKeys?
     private let logger: Logger
     /// Called with the reason when this node must stop, because its cluster conflicts with that of another node.
-    private let failed: @Sendable (String) -> Void
+    private let failed: @Sendable (DqliteNodeError) -> Void
     /// Durably records the cluster that this node joins.
     private let join: @Sendable (ClusterID) throws -> Void
     private let state: Mutex<State>
@@ -82,7 +82,7 @@ package final class Greeter: Sendable {
     /// - Parameter cluster: The cluster of this node if it already has a configuration. Otherwise, `nil`.
     package init(
         _ node: Node, cluster: ClusterID? = nil, logger: Logger,
-        failed: @escaping @Sendable (String) -> Void = { _ in },
+        failed: @escaping @Sendable (DqliteNodeError) -> Void = { _ in },
         join: @escaping @Sendable (ClusterID) throws -> Void = { _ in }
     ) {
         self.node = node
@@ -179,7 +179,7 @@ package final class Greeter: Sendable {
                     try self.join(theirs)
                     state.cluster = theirs
                 } catch {
-                    self.failed("\(error)")
+                    self.failed(DqliteNodeError(.engine, error))
                 }
             }
             return (state.cluster ?? theirs, state.isAlone, state.isConfigured, state.listChecksum)
@@ -187,14 +187,15 @@ package final class Greeter: Sendable {
         guard theirs != own else { return }
         if !isConfigured, theirs.isRecovered(from: own) { throw .recovered }
         if expectsThisNode, isAlone, theirs.created < own.created {
-            self.failed(
+            let reason =
                 "node \(other.serverID) at \(other.address) belongs to an older cluster, of which this node was a "
-                    + "member before it lost its data and created another cluster; to return to the older one, move "
-                    + "the data directory away, and start the node with --join \(other.address)")
+                + "member before it lost its data and created another cluster; to return to the older one, move "
+                + "the data directory away, and start the node with --join \(other.address)"
+            self.failed(DqliteNodeError(.engine, reason))
         }
         if side == .accepting, isAlone, other.listChecksum != 0, other.listChecksum == listChecksum {
             // Stop this node too. The other node stops for the same reason, possibly before this node can contact it.
-            self.failed(Self.conflict(other.address, self.node.address))
+            self.failed(DqliteNodeError(.engine, Self.conflict(other.address, self.node.address)))
         }
         throw .otherCluster(theirs, own: own)
     }

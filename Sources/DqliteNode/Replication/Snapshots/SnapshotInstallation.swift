@@ -159,7 +159,7 @@ package struct SnapshotInstallation: Sendable {
         do throws(LogError) {
             try body()
         } catch {
-            throw SnapshotError(.log, "cannot install the snapshot: \(error)")
+            throw SnapshotError(.log, "cannot install the snapshot: \(error)", cause: error)
         }
     }
 

@@ -179,7 +179,7 @@ package final class Snapshots: Sendable {
             case .success(let installation):
                 // If the member has ended, the next start finds the snapshot and installs it.
                 if !self.installers.start({ self.install(installation, member) }), !self.installers.isClosed {
-                    member.driver.delegate.failed("cannot start a thread")
+                    member.driver.delegate.failed(DqliteNodeError(.engine, "cannot start a thread"))
                 }
             case .failure(let error):
                 if reception.isWanted.load(ordering: .acquiring) {
@@ -217,8 +217,7 @@ package final class Snapshots: Sendable {
             member.driver.applier.use(engine, applied: index)
             member.driver.logger.notice("Installed a snapshot", metadata: ["dqlite.index": "\(index)"])
         } catch {
-            let reason = (error as? EngineError)?.message ?? "\(error)"
-            member.driver.delegate.failed("cannot install a snapshot: \(reason)")
+            member.driver.delegate.failed(DqliteNodeError(.engine, "cannot install a snapshot", error))
         }
     }
 }

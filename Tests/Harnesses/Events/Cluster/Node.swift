@@ -79,7 +79,7 @@ final class Node: @unchecked Sendable {
         if defect == .votesAfterStart { self.clockError = electionTimeout }
         defer { self.clockError = .zero }
         if let newest = start.configurations.last { self.connections.greeter.update(newest.configuration) }
-        var delegate = RaftDriver.Delegate(self.snapshots) { [unowned self] in self.failed($0) }
+        var delegate = RaftDriver.Delegate(self.snapshots) { [unowned self] in self.failed($0.message) }
         delegate.mayReplaceData = { [unowned self] in self.loseDisksSoon() }
         delegate.noticed = { [unowned self] in self.noticed($0) }
         delegate.willPerform = { [unowned self] in self.check($0, of: $1) }
