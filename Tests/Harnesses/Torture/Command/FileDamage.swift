@@ -11,6 +11,8 @@ struct FileDamage {
     private let database: String?
     private var random: SeededRandom
     private var files: FileManager { .default }
+    /// The paths within the directory that ``apply()`` has damaged. A swap can also hit a file of another kind.
+    private(set) var targets: [String] = []
 
     /// - Parameters:
     ///   - olderCopy: The path of an older copy of the directory.
@@ -30,6 +32,7 @@ struct FileDamage {
         guard let kind = self.damage.file else {
             try self.files.removeItem(atPath: self.directory)
             try self.files.copyItem(atPath: self.olderCopy, toPath: self.directory)
+            self.targets = ["/"]
             return "restored the directory"
         }
         var names = self.names(of: kind)
@@ -43,6 +46,7 @@ struct FileDamage {
         // Only the newest segment has entries that the database files lack.
         let name = kind == .segment && self.random.once(in: 2) ? newest : names[self.random.below(names.count)]
         let path = self.directory + name
+        self.targets = [name]
         switch self.damage.way {
         case .changed: return try self.change(name)
         case .shortened:
@@ -54,6 +58,7 @@ struct FileDamage {
             let folder = URL(filePath: name).deletingLastPathComponent().path
             let deleted = kind != .identity && self.random.once(in: 4) ? folder : name
             try self.files.removeItem(atPath: self.directory + deleted)
+            self.targets = [deleted]
             return "deleted \(deleted)"
         case .swapped:
             let others = (names.count > 1 ? names : self.names(of: .term)).filter { $0 != name }
@@ -63,6 +68,7 @@ struct FileDamage {
             for (from, to) in [(path, spare), (self.directory + other, path), (spare, self.directory + other)] {
                 rename(from, to)
             }
+            self.targets.append(other)
             return "swapped \(name) and \(other)"
         case .unreadable: return chmod(path, 0) == 0 ? "removed all permissions of \(name)" : nil
         case .older:
@@ -84,6 +90,7 @@ struct FileDamage {
                     "UPDATE \(table) SET \(column) = -\(column) WHERE \(column) > 128",
                     in: "\(self.directory)/databases/\(database)")
             }
+            self.targets = ["/databases"]
             return "edited the rows"
         case .restored: return nil
         }

@@ -108,10 +108,12 @@ extension SimulatedCluster {
         guard let description = try? change.apply() else { return }
         self.trace("node \(number) is damaged: \(description)")
         self.machines[number]!.mayRaiseAlarm = true
-        if damage.file == .identity || damage.file == .segment { self.machines[number]!.mayReplaceData = true }
+        if change.targets.contains(where: { $0 == "/identity" || $0.hasPrefix("/log") }) {
+            self.machines[number]!.mayReplaceData = true
+        }
         if damage.file == .segment { self.machines[number]!.lacksLogFile = true }
         self.losses += 1
-        for name in description.split(separator: " ") where name.hasPrefix("/databases/") {
+        for name in change.targets where name.hasPrefix("/databases/") {
             if let file = inode(at: path + name) { self.spoiledFiles.insert(file) }
         }
         // Until its first checkpoint, a node has a good copy without a file.
