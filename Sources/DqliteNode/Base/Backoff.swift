@@ -9,10 +9,10 @@ package struct Backoff: Sendable {
     /// Returns the pause that follows `last`, or the first one if `last` is `nil`.
     func pause(after last: Duration?) -> Duration { min(last.map { $0 * 2 } ?? self.first, self.longest) }
 
-    /// Repeats an attempt until it returns `true` or throws, or the task is canceled.
-    package func retry(_ attempt: () async throws -> Bool) async throws {
+    /// Repeats an attempt until it returns `true` or throws, or the task is canceled. The first follows `delay`.
+    package func retry(after delay: Duration? = nil, _ attempt: () async throws -> Bool) async throws {
         var pause = self.pause(after: nil)
-        try Task.checkCancellation()
+        if let delay { try await Task.sleep(for: delay) } else { try Task.checkCancellation() }
         while try await !attempt() {
             try await Task.sleep(for: pause)
             pause = self.pause(after: pause)

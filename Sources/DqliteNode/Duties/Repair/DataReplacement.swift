@@ -129,8 +129,9 @@ final class DataReplacement: Sendable {
         self.logger.error(
             "The repair of this node waits for disk space", metadata: ["error": "\(error)", "bytes": "\(needed)"])
         let wait: Void? = try? await cancelWhenGracefulShutdown {
-            try await Task.sleep(for: next)
-            try await Backoff().retry { try await blocking { DiskSpace(at: directory.path)?.free ?? .max >= needed } }
+            try await Backoff().retry(after: next) {
+                try await blocking { DiskSpace(at: directory.path)?.free ?? .max >= needed }
+            }
         }
         return wait != nil
     }
