@@ -11,34 +11,40 @@ struct LiveQueryClusterTests {
     private final class Counter: Sendable { let value = Atomic(0) }
 
     @Test func resultsComeFromOneSnapshotAndNeverGoBackward() async throws {
+        @Sendable func follow(_ observation: DqliteObservation<(Int, Int)>, mayRepeat: Bool = false) async throws {
+            var last = -1
+            for try await (first, second) in observation {
+                #expect(first + second == 100)
+                #expect(second >= last + (mayRepeat ? 0 : 1))
+                last = second
+                if second == 100 { break }
+            }
+            #expect(last == 100)
+        }
+        let read: @Sendable (DqliteSnapshot) async throws -> (Int, Int) = { snapshot in
+            let first = try await snapshot.value("SELECT balance FROM account WHERE id = 1", as: Int.self)
+            await Task.yield()
+            return (first, try await snapshot.value("SELECT balance FROM account WHERE id = 2", as: Int.self))
+        }
         try await Copies.with { copies in
-            try await copies.withClient { client in
-                let read: @Sendable (DqliteSnapshot) async throws -> (Int, Int) = { snapshot in
-                    let first = try await snapshot.value("SELECT balance FROM account WHERE id = 1", as: Int.self)
-                    await Task.yield()
-                    return (first, try await snapshot.value("SELECT balance FROM account WHERE id = 2", as: Int.self))
-                }
-                try await withThrowingTaskGroup(of: Void.self) { group in
-                    for observation in (0..<3).map({ copies[$0].observe(read) }) + [client.observe(read)] {
-                        group.addTask {
-                            var last = -1
-                            for try await (first, second) in observation {
-                                #expect(first + second == 100 && second > last)
-                                last = second
-                                if second == 100 { break }
+            try await copies.withClient { reader in
+                try await copies.withClient { writer in
+                    try await withThrowingTaskGroup(of: Void.self) { group in
+                        for observation in (0..<3).map({ copies[$0].observe(read) }) + [reader.observe(read)] {
+                            group.addTask { try await follow(observation) }
+                        }
+                        // A result can repeat only after a write of the same client.
+                        group.addTask { try await follow(writer.observe(read), mayRepeat: true) }
+                        for round in 0..<100 {
+                            try await writer.execute("UPDATE account SET balance = balance + iif(id = 1, -1, 1)")
+                            guard round == 50 else { continue }
+                            let (leader, followers) = try await copies.roles()
+                            try await copies[leader].client.withConnection {
+                                try await $0.transferLeadership(to: #require(copies[followers[0]].status).id)
                             }
-                            #expect(last == 100)
                         }
+                        try await group.waitForAll()
                     }
-                    for round in 0..<100 {
-                        try await client.execute("UPDATE account SET balance = balance + iif(id = 1, -1, 1)")
-                        guard round == 50 else { continue }
-                        let (leader, followers) = try await copies.roles()
-                        try await copies[leader].client.withConnection {
-                            try await $0.transferLeadership(to: #require(copies[followers[0]].status).id)
-                        }
-                    }
-                    try await group.waitForAll()
                 }
             }
         }
