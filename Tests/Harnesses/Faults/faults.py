@@ -127,6 +127,8 @@ def repair_without_space(dqlite: str) -> str:
             session.run("REPLACE INTO t (rowid, a) VALUES (1, random())")
         while repair_with_failure(cluster, node, calls):
             calls += 1
+        if calls == 0:
+            raise SystemExit("no call of the repair has found the disk full")
         if "Installed a snapshot" not in node.log:
             raise SystemExit("the repairs have needed no snapshot")
         subprocess.run([dqlite, "verify", "--members", cluster.members], check=True, capture_output=True)
