@@ -18,11 +18,6 @@ extension Engine {
     /// The definitions of this node.
     package var definitions: Definitions { self.configuration.definitions }
 
-    /// Returns those of this node's definitions with which the indexes of a database are known to be built.
-    package func definitions(matching database: String) -> Definitions {
-        self.definitions.matching(self.definitionRecord(of: (try? DatabaseName(database).file) ?? database))
-    }
-
     /// Returns the definitions on which the schema in a file depends.
     func definitionRecord(of name: String) -> DefinitionRecord {
         let key = DatabaseKey(name)

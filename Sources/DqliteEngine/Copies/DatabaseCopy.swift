@@ -10,6 +10,8 @@ package final class DatabaseCopy: Sendable {
     package let name: String
     /// The size in bytes.
     package let size: Int
+    /// Those of the node's definitions with which the indexes of this copy are known to be built (rule 67).
+    package let definitions: Definitions
     private let file: OpenFile
     private let pool: WorkerPool
 
@@ -18,6 +20,7 @@ package final class DatabaseCopy: Sendable {
         let snapshot = try PageSnapshot(of: database)
         self.name = database.name
         self.size = snapshot.size
+        self.definitions = database.parts.configuration.definitions.matching(database.definitions.record(of: snapshot))
         self.pool = pool
         let space: SpaceLedger.Reservation
         do {

@@ -21,6 +21,8 @@ final class DefinitionLedger: Sendable {
         var schemaVersion: UInt32?
 
         var newest: DefinitionRecord { self.history[self.history.count - 1].record }
+
+        func position(after index: LogIndex) -> Int { self.history.lastIndex { $0.index <= index } ?? 0 }
     }
 
     private let state: Mutex<State>
@@ -74,10 +76,15 @@ final class DefinitionLedger: Sendable {
         if earlier != schemaVersion { self.schemaHasChanged() }
     }
 
+    /// Returns the record of a snapshot's pages. The ledger still has it, because no checkpoint passes a snapshot.
+    func record(of snapshot: PageSnapshot) -> DefinitionRecord {
+        withExtendedLifetime(snapshot) { self.state.withLock { $0.history[$0.position(after: snapshot.index)].record } }
+    }
+
     /// Returns the record after an applied entry, and forgets the earlier ones.
     func recordForCheckpoint(at index: LogIndex) -> DefinitionRecord {
         self.state.withLock { state in
-            state.history.removeFirst(state.history.lastIndex { $0.index <= index } ?? 0)
+            state.history.removeFirst(state.position(after: index))
             return state.history[0].record
         }
     }

@@ -131,9 +131,7 @@ extension DqliteNode {
     ///
     /// - Throws: ``DqliteNodeError``, or `CancellationError` if the task is canceled.
     public func backup(database: String, to path: String) async throws {
-        let clients = try self.serving()
-        let saver = try DatabaseSaver(cluster: clients.cluster, dumps: clients.dumps, engines: self.running().engines)
-        try await saver.save(database: database, to: path)
+        try await self.running().makeSaver(for: self.serving()).save(database: database, to: path)
     }
 
     private func serving() throws(DqliteNodeError) -> NodeState { try Self.require(self.clients.withLock { $0 }) }

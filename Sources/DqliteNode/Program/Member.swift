@@ -173,9 +173,13 @@ final class Member: Sendable {
         return clients
     }
 
+    func makeSaver(for clients: NodeState) -> DatabaseSaver {
+        DatabaseSaver(cluster: self.driver, dumps: clients.dumps, storage: clients.storage, engines: self.engines)
+    }
+
     /// Returns the work that runs while the member serves, besides its enrollment.
     func duties(for clients: NodeState) -> [Duty] {
-        let saver = DatabaseSaver(cluster: self.driver, dumps: clients.dumps, engines: self.engines)
+        let saver = self.makeSaver(for: clients)
         var duties = [
             Duty(name: "addresses") { try await self.enrollment.keepAddresses() },
             Duty(name: "promise") { try await self.enrollment.shortenPromise(from: self.start.promise) },

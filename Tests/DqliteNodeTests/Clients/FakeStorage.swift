@@ -9,7 +9,7 @@ import Synchronization
 /// A storage that opens and records instances of `FakeSession`.
 final class FakeStorage: Storage {
     private let state = Mutex<[FakeSession]>([])
-    let dump = Mutex<Result<FakeDump, EngineError>>(.success(FakeDump()))
+    let dump = Mutex<Result<any DumpSource, EngineError>>(.success(FakeDump()))
     let deleted = Mutex<[String]>([])
     private let areSessionsOver: Bool
 
@@ -28,7 +28,7 @@ final class FakeStorage: Storage {
     }
 
     func copy(database: String, completion: @escaping @Sendable (Result<any DumpSource, EngineError>) -> Void) {
-        completion(self.dump.withLock { $0 }.map { $0 })
+        completion(self.dump.withLock { $0 })
     }
 
     func sessionReports(withStatements _: Bool) -> [SessionReport] { [] }
@@ -48,6 +48,7 @@ final class FakeStorage: Storage {
 struct FakeDump: DumpSource {
     var name = "test"
     var content: [UInt8] = []
+    let definitions = Definitions.none
 
     var size: Int { self.content.count }
 

@@ -4,14 +4,14 @@ import DqliteEngine
 struct DatabaseSaver: Sendable {
     let cluster: any Cluster
     let dumps: DumpPermits
+    let storage: any Storage
     let engines: EngineSlot
-
-    var storage: any Storage { EngineStorage(slot: self.engines) }
 
     /// Saves all changes that were committed before the call. The file appears only when it is complete.
     func save(database: String, to path: String) async throws {
         let file = try PartialFile(path)
         defer { file.discard() }
+        let definitions: Definitions
         do {
             try await self.cluster.catchUp()
             let (copy, permit) = try await withCheckedThrowingContinuation { continuation in
@@ -27,11 +27,10 @@ struct DatabaseSaver: Sendable {
                 offset += try await copy.write(to: file, at: offset, using: space)
             } while offset < copy.size
             withExtendedLifetime(permit) {}
+            definitions = copy.definitions
         } catch let error as EngineError {
             throw DqliteNodeError(.engine, error.message)
         }
-        let engine = self.engines.engine
-        let definitions = try await blocking { engine?.definitions(matching: database) ?? Definitions.none }
         try await file.finish(checkingWith: definitions)
     }
 }

@@ -8,6 +8,7 @@ protocol DumpSource: Sendable {
     var name: String { get }
     /// The size in bytes.
     var size: Int { get }
+    var definitions: Definitions { get }
     /// Reads `count` bytes, or fewer at the end.
     func read(
         at offset: Int, count: Int, completion: @escaping @Sendable (Result<[UInt8], EngineError>) -> Void)
