@@ -22,7 +22,7 @@ final class DefinitionLedger: Sendable {
 
         var newest: DefinitionRecord { self.history[self.history.count - 1].record }
 
-        func position(after index: LogIndex) -> Int { self.history.lastIndex { $0.index <= index } ?? 0 }
+        func position(at index: LogIndex) -> Int { self.history.lastIndex { $0.index <= index } ?? 0 }
     }
 
     private let state: Mutex<State>
@@ -78,13 +78,13 @@ final class DefinitionLedger: Sendable {
 
     /// Returns the record of a snapshot's pages. The ledger still has it, because no checkpoint passes a snapshot.
     func record(of snapshot: PageSnapshot) -> DefinitionRecord {
-        withExtendedLifetime(snapshot) { self.state.withLock { $0.history[$0.position(after: snapshot.index)].record } }
+        withExtendedLifetime(snapshot) { self.state.withLock { $0.history[$0.position(at: snapshot.index)].record } }
     }
 
     /// Returns the record after an applied entry, and forgets the earlier ones.
     func recordForCheckpoint(at index: LogIndex) -> DefinitionRecord {
         self.state.withLock { state in
-            state.history.removeFirst(state.position(after: index))
+            state.history.removeFirst(state.position(at: index))
             return state.history[0].record
         }
     }

@@ -19,8 +19,7 @@ struct DatabaseSaver: Sendable {
                     continuation.resume(with: copy.map { ($0, permit) })
                 }
             }
-            let ledger = self.engines.space
-            let space = try await blocking { try file.reserve(copy.size, in: ledger) }
+            let space = try await blocking { try file.reserve(copy.size, in: self.engines.space) }
             var offset = 0
             repeat {
                 try Task.checkCancellation()

@@ -101,8 +101,7 @@ package final class Snapshots: Sendable {
                 self.ended(node, stream: stream, member, .failure(SnapshotError(.connection, "\(error)")))
             }
         } catch {
-            let reason = (error as? EngineError)?.message ?? "\(error)"
-            self.ended(node, stream: stream, member, .failure(SnapshotError(.engine, reason)))
+            self.ended(node, stream: stream, member, .failure(SnapshotError(.engine, error.printableMessage)))
         }
     }
 
