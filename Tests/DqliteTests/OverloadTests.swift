@@ -36,6 +36,14 @@ struct OverloadTests {
         }
     }
 
+    @Test(.realSockets) func rowsAgreeWithTheOutcomesOfAnOverload() async throws {
+        try await self.withCrowd { crowd, _ throws in
+            let calls = try await crowd.run(0..<300, interval: .milliseconds(2))
+            #expect(calls.contains { $0.error != nil })
+            #expect(try await crowd.contradiction(of: calls) == nil)
+        }
+    }
+
     @Test func metricCountsTheRefusals() async throws {
         let metrics = TestMetrics()
         try await withMetricsFactory(metrics) {

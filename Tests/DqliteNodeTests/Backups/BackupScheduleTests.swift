@@ -4,6 +4,7 @@ import Foundation
 import Logging
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -66,7 +67,7 @@ struct BackupScheduleTests {
         try FileManager.default.moveItem(atPath: "\(folder)/\(old)", toPath: "\(folder)/\(name)")
     }
 
-    @Test func nodeSavesDatabasesOfAnyName() async throws {
+    @Test(.realSockets) func nodeSavesDatabasesOfAnyName() async throws {
         try await withTemporaryDirectoryAsync { path in
             let long = String(repeating: "x", count: 247)
             // The name of each database, and its spelling in the list.
