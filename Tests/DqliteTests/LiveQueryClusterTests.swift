@@ -33,13 +33,13 @@ struct LiveQueryClusterTests {
                         for observation in (0..<3).map({ copies[$0].observe(read) }) + [reader.observe(read)] {
                             group.addTask { try await follow(observation) }
                         }
-                        // A result can repeat only after a write of the same client.
+                        // A result can repeat only after a write or a `withConnection` of the same client.
                         group.addTask { try await follow(writer.observe(read), mayRepeat: true) }
                         for round in 0..<100 {
                             try await writer.execute("UPDATE account SET balance = balance + iif(id = 1, -1, 1)")
                             guard round == 50 else { continue }
-                            let (leader, followers) = try await copies.roles()
-                            try await copies[leader].client.withConnection {
+                            let followers = try await copies.roles().followers
+                            try await writer.withConnection {
                                 try await $0.transferLeadership(to: #require(copies[followers[0]].status).id)
                             }
                         }
