@@ -38,6 +38,7 @@ public final class DqliteNode: Service {
     let watchers = LeadershipWatchers()
     let schedule: BackupSchedule
     let replacement: DataReplacement
+    private let space: SpaceWait
     let loadedDefinitions: LoadedDefinitions
     private let security: NodeSecurity?
 
@@ -53,8 +54,9 @@ public final class DqliteNode: Service {
         (self.configuration, self.logger) = (fitting, logger.escaping)
         (self.security, self.loadedDefinitions) = (NodeSecurity(fitting), LoadedDefinitions(fitting))
         self.schedule = BackupSchedule(fitting.backups, logger: self.logger)
+        self.space = SpaceWait(fitting, logger: self.logger)
         self.replacement = DataReplacement(
-            fitting, peers: PeerClient(fitting, self.security?.credentials), logger: self.logger)
+            fitting, space: self.space, peers: PeerClient(fitting, self.security?.credentials), logger: self.logger)
     }
 
     /// Waits until the node is ready, and returns the address on which it listens. If the configured port is zero, the
@@ -116,12 +118,13 @@ public final class DqliteNode: Service {
 
     /// Runs one member after another, until the service ends or the node has to stop.
     private func serve(at address: SocketAddress, backingUpTo storage: (any DqliteBackupStorage)?) async throws {
-        var (place, pause) = (Place(address: address), Duration?.none)
+        var (place, wasReplacingData) = (Place(address: address), false)
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
-        // After damage, the node starts again with an empty directory.
+        // After damage, the node starts again with an empty directory, and after a lack of space with the same one.
         while true {
             let directory = try await blocking { try DataDirectory(path: self.configuration.dataDirectory) }
             defer { directory.unlock() }
+            if try await blocking({ directory.isReplacingData }) { wasReplacingData = true }
             let damage: Damage?
             do {
                 damage = try await self.serve(in: directory, at: &place, founders, storage)
@@ -129,13 +132,12 @@ public final class DqliteNode: Service {
                 try await self.replacement.recallMembers(fromLog: directory.log)
                 let hasLeader = try await self.replacement.waitForLeader(after: error, as: place.id, founders)
                 damage = hasLeader ? error.damage.map { Damage(problem: $0) } : nil
-            } catch let error as DqliteNodeError where error.lacksSpace && directory.isRepairing {
-                if await self.replacement.waitForSpace(after: error, in: directory, pause: &pause) { continue }
+            } catch let error as DqliteNodeError where error.lacksSpace && (place.hasRun || wasReplacingData) {
+                if await self.space.wait(after: error, in: directory) { continue }
                 return
             }
             guard let damage, !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
             guard try await self.replacement.setAside(damage, in: directory) else { return }
-            pause = nil
         }
     }
 
@@ -143,6 +145,8 @@ public final class DqliteNode: Service {
     private struct Place {
         var address: SocketAddress
         var id: UInt64?
+        /// Whether a member has started here.
+        var hasRun = false
     }
 
     /// Runs a member until the service ends or the member has to stop.
@@ -170,8 +174,8 @@ public final class DqliteNode: Service {
                 listChecksum: founders?.checksum ?? 0)
             (node.secret, node.requiresTLS) = (self.configuration.clusterSecret, self.configuration.requiresTLS)
             node.secret?.previous = self.configuration.previousSecret
-            let member = try await self.startMember(node, in: directory, founders, metrics: metrics)
-            place = Place(address: channel.localAddress ?? socketAddress, id: id)
+            let member = try await self.startMember(node, in: directory, founders, metrics, isFirst: !place.hasRun)
+            place = Place(address: channel.localAddress ?? socketAddress, id: id, hasRun: true)
             self.member.withLock { $0 = member }
             let clients = member.makeClients()
             self.clients.withLock { $0 = clients }
@@ -231,8 +235,10 @@ public final class DqliteNode: Service {
             _ = try? await cancelWhenGracefulShutdown { try await member.state.wait(until: { $0.mustEnd }) }
             group.cancelAll()
         }
-        // A damaged log is reported together with its repair.
-        if let failure = member.state.current.failure, member.log.damage == nil {
+        // A damaged log is reported together with its repair, and a full disk together with the wait for space.
+        if let failure = member.state.current.failure, member.log.damage == nil, !failure.lacksSpace,
+            member.log.failure?.lacksSpace != true
+        {
             self.logger.critical("The node has failed", metadata: ["error": "\(failure)"])
         }
     }
@@ -304,9 +310,11 @@ public final class DqliteNode: Service {
         return resolved
     }
 
-    /// - Parameter node: The identity of this node, without the ID of its data directory.
+    /// - Parameters:
+    ///   - node: The identity of this node, without the ID of its data directory.
+    ///   - isFirst: Whether no member has used the directory since the node has started.
     private func startMember(
-        _ node: Greeter.Node, in directory: DataDirectory, _ founders: Founders?, metrics: NodeMetrics
+        _ node: Greeter.Node, in directory: DataDirectory, _ founders: Founders?, _ metrics: NodeMetrics, isFirst: Bool
     ) async throws -> Member {
         let logger = self.logger
         let surroundings = Member.Surroundings(
@@ -316,7 +324,7 @@ public final class DqliteNode: Service {
             do {
                 try directory.checkFolders()
                 var node = try directory.prepare(node, log: configuration.log, logger: logger)
-                try directory.renewIfRestored(configuration, logger: logger)
+                if isFirst { try directory.renewIfRestored(configuration, logger: logger) }
                 let identity =
                     try directory.identity()
                     ?? directory.setIdentity(nodeID: node.id, address: node.address)

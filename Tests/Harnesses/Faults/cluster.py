@@ -100,6 +100,13 @@ class Node:
     def log(self) -> str:
         return self.local.log.read_text()
 
+    def responds(self) -> bool:
+        """Returns whether the node answers the question for the leader."""
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.port), 5) as connection:
+            connection.sendall(struct.pack("<QIB3xQ", 1, 1, 0, 0))
+            return bool(connection.recv(1))
+        return False
+
     def memory(self) -> int:
         """Returns the peak of the resident memory since the last call, in bytes."""
         process = pathlib.Path(f"/proc/{self.local.process.pid}")

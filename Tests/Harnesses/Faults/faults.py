@@ -5,16 +5,20 @@ Usage: faults.py DQLITE [SCENARIO...]
 """
 
 import contextlib
+import shutil
 import signal
 import statistics
 import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 
 from cluster import Cluster, Node, Session, running, spawn, wait_until
 
 SMALL_LOG = ["--maximum-log-size", "128MiB", "--log-segment-size", "16MiB"]
+# Starts a node with a countdown of this many calls, and returns whether its work is done.
+Work = Callable[[Cluster, Node, int], Callable[[], bool]]
 
 
 def fill(node: Node, megabytes: int) -> None:
@@ -103,21 +107,50 @@ def full_followers(dqlite: str) -> str:
         return f"the write fails after {failed:.1f} s, with {elections} elections; healthy {rest:.1f} s after the end"
 
 
-def repair_with_failure(cluster: Cluster, node: Node, call: int) -> bool:
-    """Lets a node replace its data, while one call finds the disk full. Returns whether the repair has reached it."""
+def begin_repair(cluster: Cluster, node: Node, call: int) -> Callable[[], bool]:
+    (node.folder / "identity").write_text("damaged")
+    node.folder.with_suffix(".countdown").write_bytes(bytes(call))
+    cluster.start(node)
+    return lambda: "This node is repaired" in node.log
+
+
+def begin_return(cluster: Cluster, node: Node, call: int) -> Callable[[], bool]:
+    shutil.rmtree(node.folder)
+    # A first start may fail, so the countdown begins when the node responds, and before the leader reaches it.
+    node.link.delay = 0.5
+    cluster.start(node)
+    wait_until(node.responds)
+    node.folder.with_suffix(".countdown").write_bytes(bytes(call))
+    node.link.delay = 0
+    return lambda: "Serving" in node.log and bool(cluster.status().get("healthy"))
+
+
+def outlasts(cluster: Cluster, node: Node, begin: Work, call: int) -> bool:
+    """Lets one call of some work find the disk full. Returns whether the work has reached it.
+
+    If the node leaves a move or an installation unfinished, it is killed, and the first call of its start fails too.
+    """
     node.local.kill()
     node.local.log.write_text("")
-    (node.folder / "identity").write_text("damaged")
-    countdown = node.folder.with_suffix(".countdown")
-    countdown.write_bytes(bytes(call))
-    cluster.start(node)
-    wait_until(lambda: "This node is repaired" in node.log or node.local.process.poll() is not None, limit=60)
-    if "This node is repaired" not in node.log:
-        raise SystemExit(f"the node has ended, because call {call} of its repair found no space")
-    return not countdown.exists()
+    countdown, is_done = node.folder.with_suffix(".countdown"), begin(cluster, node, call)
+
+    def wait(condition: Callable[[], bool]) -> None:
+        wait_until(lambda: node.local.process.poll() is not None or condition(), limit=60)
+        if node.local.process.poll() is not None:
+            raise SystemExit(f"the node has ended, because call {call} found no space: {node.log[-300:]}")
+
+    wait(lambda: "waits for disk space" in node.log or is_done())
+    has_failed = not countdown.exists()
+    if has_failed and any((node.folder / name).exists() for name in ("installing", "damaged-moving")):
+        node.local.kill()
+        countdown.write_bytes(b"")
+        cluster.start(node)
+    wait(is_done)
+    countdown.unlink(missing_ok=True)
+    return has_failed
 
 
-def repair_without_space(dqlite: str) -> str:
+def without_space(dqlite: str, begin: Work) -> str:
     with running(dqlite, 3, ["--log-segment-size", "1MiB", "--checkpoint-pages", "100"], is_faulty=True) as cluster:
         leader = cluster.leader()
         fill(leader, 0)
@@ -125,14 +158,22 @@ def repair_without_space(dqlite: str) -> str:
         # The log keeps only the last 4096 entries.
         for _ in range(6000):
             session.run("REPLACE INTO t (rowid, a) VALUES (1, random())")
-        while repair_with_failure(cluster, node, calls):
+        while outlasts(cluster, node, begin, calls):
             calls += 1
         if calls == 0:
-            raise SystemExit("no call of the repair has found the disk full")
+            raise SystemExit("no call has found the disk full")
         if "Installed a snapshot" not in node.log:
-            raise SystemExit("the repairs have needed no snapshot")
+            raise SystemExit("the node has needed no snapshot")
         subprocess.run([dqlite, "verify", "--members", cluster.members], check=True, capture_output=True)
-        return f"a repair ends with equal copies, whichever of its {calls} calls finds the disk full"
+        return f"it ends with equal copies, whichever of its {calls} calls finds the disk full"
+
+
+def repair_without_space(dqlite: str) -> str:
+    return without_space(dqlite, begin_repair)
+
+
+def return_without_space(dqlite: str) -> str:
+    return without_space(dqlite, begin_return)
 
 
 def hung_disk(dqlite: str) -> str:
@@ -222,7 +263,7 @@ def round_trips(dqlite: str) -> str:
 if __name__ == "__main__":
     if len(sys.argv) < 2:
         sys.exit(__doc__)
-    disks = full_disk, follower_cannot_apply, full_followers, repair_without_space, hung_disk
+    disks = full_disk, follower_cannot_apply, full_followers, repair_without_space, return_without_space, hung_disk
     for scenario in frozen_sender, *disks, slow_link, busy_snapshot, distant_member, round_trips:
         if scenario.__name__ in sys.argv[2:] or len(sys.argv) == 2:
             print(f"{scenario.__name__}: {scenario(sys.argv[1])}", flush=True)

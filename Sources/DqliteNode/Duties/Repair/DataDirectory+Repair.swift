@@ -19,6 +19,9 @@ extension DataDirectory {
     /// Whether the node has set its old files aside, and has not caught up yet.
     var isRepairing: Bool { Files.isReachable(self.damaged) }
 
+    /// Whether a repair or the installation of a snapshot is unfinished.
+    var isReplacingData: Bool { [self.moving, self.damaged, self.installing].contains(where: Files.isReachable) }
+
     /// The ID that the node had before it set its files aside, or `nil` if it is not known.
     var formerID: UInt64? { try? DataDirectory(reading: self.damaged).identity()?.nodeID }
 

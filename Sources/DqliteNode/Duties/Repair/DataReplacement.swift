@@ -16,15 +16,15 @@ final class DataReplacement: Sendable {
     private let id: (configured: UInt64?, fallback: UInt64)
     private let address: String
     private let addressesToJoin: [String]
-    private let segmentSize: Int
+    private let space: SpaceWait
     private let peers: PeerClient
     private let logger: Logger
     private let formerMembers = Mutex<[String]>([])
 
-    init(_ configuration: DqliteNodeConfiguration, peers: PeerClient, logger: Logger) {
+    init(_ configuration: DqliteNodeConfiguration, space: SpaceWait, peers: PeerClient, logger: Logger) {
         (self.id, self.address) = ((configuration.id, configuration.defaultID), configuration.ownAddress)
         (self.addressesToJoin, self.peers, self.logger) = (configuration.start.addressesToJoin, peers, logger)
-        self.segmentSize = configuration.storage.logSegmentSize
+        self.space = space
     }
 
     /// The addresses of the members, as the node knew them before it found damage.
@@ -119,31 +119,13 @@ final class DataReplacement: Sendable {
         return hasLeader != nil
     }
 
-    /// Waits until a full disk has space for a new log. The program may use the other nodes meanwhile.
-    ///
-    /// - Parameter pause: The last pause of this repair. They grow, because the free space does not show a quota.
-    /// - Returns: `false` if the service has ended in the meantime.
-    func waitForSpace(after error: any Error, in directory: DataDirectory, pause: inout Duration?) async -> Bool {
-        let (needed, next) = (2 * self.segmentSize, Duty.backoff.pause(after: pause))
-        pause = next
-        self.logger.error(
-            "The repair of this node waits for disk space", metadata: ["error": "\(error)", "bytes": "\(needed)"])
-        let wait: Void? = try? await cancelWhenGracefulShutdown {
-            try await Backoff().retry(after: next) {
-                try await blocking { DiskSpace(at: directory.path)?.free ?? .max >= needed }
-            }
-        }
-        return wait != nil
-    }
-
     /// Moves the data aside, so that the node starts empty. Returns `false` if the service has ended first.
     func setAside(_ damage: Damage, in directory: DataDirectory) async throws -> Bool {
-        var pause: Duration?
         while case .failure(let error) = try await blocking({ Result { try directory.setAside(damage) } }) {
             guard error.isLackOfSpace else {
                 throw DqliteNodeError.damage(.dataDirectory, "\(damage.problem), and the repair has failed: \(error)")
             }
-            guard await self.waitForSpace(after: error, in: directory, pause: &pause) else { return false }
+            guard await self.space.wait(after: error, in: directory) else { return false }
         }
         self.logger.warning(
             "Moved this node's data aside; receiving a fresh copy", metadata: ["file.path": "\(directory.damaged)"])

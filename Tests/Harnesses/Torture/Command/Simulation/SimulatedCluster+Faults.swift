@@ -142,7 +142,7 @@ extension SimulatedCluster {
     func fillDisk(of number: Int, leaving space: Int) {
         SimulatedSystem.limitDisk(of: number, toFree: space)
         self.machines[number]!.hasFullDisk = true
-        self.machines[number]!.mayFail = true
+        self.machines[number]!.hadFullDisk = true
     }
 
     func restoreDisks() {

@@ -16,8 +16,10 @@ actor SimulatedCluster {
         var holds = 0
         var starts = 0
         var hasFullDisk = false
-        /// Whether the process may end with an error, because its disk has been full since it started.
-        var mayFail = false
+        /// Whether its disk has been full since the process started.
+        var hadFullDisk = false
+        /// Whether the node of the process has run, or has begun to replace its data. It must then wait for space.
+        var hasRun = false
         /// The number of faults that let calls of its disk fail.
         var diskErrors = 0
         /// Whether calls of its disk may have failed since the process started.
@@ -126,7 +128,7 @@ actor SimulatedCluster {
                 let machine = self.machines[number]!
                 // A node that fails at each start must not take all the time of the run.
                 guard machine.isWanted, machine.holds == 0, machine.process == nil,
-                    !machine.mayFail && machine.diskErrors == 0 || self.random.once(in: 20)
+                    !machine.hadFullDisk && machine.diskErrors == 0 || self.random.once(in: 20)
                 else { continue }
                 try self.start(number)
             }
@@ -143,9 +145,7 @@ actor SimulatedCluster {
         self.trace("node \(number) ends with \(exitDescription(status))")
         // A program that is just starting has no handler for the signal yet.
         if status == SIGTERM, machine.isStopping { return }
-        // A node in repair waits for space.
-        let mayFail =
-            machine.hadDiskErrors || machine.mayFail && !DamageAlarms.isReplacingData(in: machine.disk.path + "/data")
+        let mayFail = machine.hadDiskErrors || machine.hadFullDisk && !self.machines[number]!.hasRun
         guard status == 0 ? !machine.isStopping : status & 0x7f != 0 || !mayFail else { return }
         let lines = ((try? String(contentsOfFile: machine.log, encoding: .utf8)) ?? "").split(separator: "\n")
         self.report(.node, "node \(number) ended with \(exitDescription(status)) after: \(lines.last ?? "")")
@@ -170,8 +170,11 @@ actor SimulatedCluster {
         let version = self.isUpgraded ? nil : self.plan.firstVersion
         machine.starts += 1
         machine.hasClients = version != nil || self.random.chance(75)
-        (machine.mayFail, machine.isStopping, machine.lacksLogFile) = (machine.hasFullDisk, false, false)
+        (machine.hadFullDisk, machine.isStopping, machine.lacksLogFile) = (machine.hasFullDisk, false, false)
         machine.hadDiskErrors = machine.diskErrors > 0
+        machine.hasRun = ["damaged-moving", "damaged", "installing"].contains {
+            FileManager.default.fileExists(atPath: "\(disk)/data/\($0)")
+        }
         var command = [Programs.current.dqlite, "node", "--settings-file", file]
         if machine.hasClients {
             machine.journals.append("\(disk).\(machine.starts).")
@@ -264,6 +267,9 @@ actor SimulatedCluster {
                 self.report(.alarm, "node \(number) distrusts the backup: \(line)")
             }
             let whole = String(line)
+            if strstr(whole, "Shutting down") != nil || strstr(whole, "Moved this node's data aside") != nil {
+                self.machines[number]!.hasRun = true
+            }
             for situation in Situation.allCases where situation.message.flatMap({ strstr(whole, $0) }) != nil {
                 self.count(situation)
                 self.lastMessage = (number, self.run.clock.now)

@@ -14,7 +14,7 @@ enum Situation: String, CaseIterable, Sendable {
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
     case droppedFromLog, fullLog, failedCheckpoint, postponedEntry, stalledLeader, timedOutCommit
     case repairedDatabase, replacedData, returnedVote, failedStorage
-    case noticedRemoval, slowStatement, keptGoodCopy, expiredMoments, unstoredChanges
+    case noticedRemoval, slowStatement, keptGoodCopy, expiredMoments, unstoredChanges, waitForSpace
 
     /// A part of the message with which a node reports the situation.
     var message: String? {
@@ -42,6 +42,7 @@ enum Situation: String, CaseIterable, Sendable {
         case .replacedData: "Moved this node's data aside"
         case .returnedVote: "has caught up and votes again"
         case .failedStorage: "Cannot store changes"
+        case .waitForSpace: "This node waits for disk space"
         default: nil
         }
     }
