@@ -184,6 +184,7 @@ static int prepare(int number, off_t size, off_t offset, off_t count) {
 
 ssize_t write_file(int number, const struct iovec *pieces, int count, off_t offset) {
     struct iovec part;
+    if (fails(number, COPY_ON_WRITE)) return failure(ENOSPC);
     if (count > 0 && fails(number, WRITE)) {
         if (pieces->iov_len < 2 || random_below(2) == 0) return failure(EIO);
         part = (struct iovec){pieces->iov_base, 1 + random_below(pieces->iov_len - 1)};

@@ -52,8 +52,8 @@ struct move {
     bool is_durable;
 };
 
-// The calls of a disk that can fail.
-enum call { READ, WRITE, SYNC, CALLS };
+// The calls of a disk that can fail. COPY_ON_WRITE is a write that finds no space, even if it extends no file.
+enum call { READ, WRITE, SYNC, COPY_ON_WRITE, CALLS };
 
 // A machine runs one process at a time. Machine 0 runs the first process, and machine N has the address 127.0.0.N.
 struct machine {

@@ -64,9 +64,12 @@ extension SimulatedCluster {
             return try await self.ambush(nodes(target)[0], at: moment, losesPower: losesPower)
         case .disk(let target, let lasting), .slowDisk(let target, let lasting), .hangingDisk(let target, let lasting):
             let space = random.pick([0, 100_000, 3_000_000, 10_000_000])
+            let copiesOnWrite = random.once(in: 3)
             for number in nodes(target) {
                 switch fault.kind {
-                case .disk: self.fillDisk(of: number, leaving: space)
+                case .disk:
+                    self.fillDisk(of: number, leaving: space)
+                    if copiesOnWrite { SimulatedSystem.fail(.copyOnWrite, of: number, oneIn: 20) }
                 case .slowDisk: SimulatedSystem.slowDisk(of: number, syncTime: .milliseconds(700))
                 default: SimulatedSystem.slowDisk(of: number, syncTime: self.plan.syncTime, hangingFor: lasting)
                 }
@@ -148,6 +151,7 @@ extension SimulatedCluster {
     func restoreDisks() {
         for number in Self.numbers {
             SimulatedSystem.limitDisk(of: number, toFree: nil)
+            SimulatedSystem.fail(.copyOnWrite, of: number, oneIn: 0)
             SimulatedSystem.slowDisk(of: number, syncTime: self.plan.syncTime)
             self.machines[number]!.hasFullDisk = false
         }

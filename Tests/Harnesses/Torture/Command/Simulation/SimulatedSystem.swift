@@ -83,7 +83,7 @@ enum SimulatedSystem {
     }
 
     /// The calls of a disk that can fail.
-    enum Call: CInt, CaseIterable { case read, write, sync }
+    enum Call: CInt, CaseIterable { case read, write, sync, copyOnWrite }
 
     /// Lets one in so many calls fail, or none if `count` is 0.
     ///
