@@ -79,7 +79,11 @@ enum SelfTest {
     }
 
     private static func check(_ code: ResultCode, _ what: String) throws(EngineError) {
-        if code.value != SQLITE_OK { throw self.failure("cannot \(what): \(code.text)") }
+        guard code.value != SQLITE_OK else { return }
+        var error = self.failure("cannot \(what): \(code.text)")
+        // Without files in memory, the test uses the disk of the node.
+        error.lacksSpace = code.value == SQLITE_FULL
+        throw error
     }
 
     private static func failure(_ what: String) -> EngineError {

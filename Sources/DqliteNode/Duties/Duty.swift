@@ -25,8 +25,11 @@ struct Duty: Sendable {
             logger.trace("A background task is done")
         } catch {
             guard !Task.isCancelled else { return logger.trace("A background task was canceled") }
-            logger.error("A background task has failed; stopping the node", metadata: ["error": "\(error)"])
-            state.fail(DqliteNodeError(.engine, error))
+            let failure = DqliteNodeError(.engine, error)
+            if !failure.lacksSpace {
+                logger.error("A background task has failed; stopping the node", metadata: ["error": "\(error)"])
+            }
+            state.fail(failure)
         }
     }
 

@@ -62,7 +62,7 @@ extension DqliteNode {
 
     /// The part that a node plays in its cluster at the moment.
     public enum State: Hashable, Sendable {
-        /// The node has not started, has stopped, or is replacing its damaged data.
+        /// The node has not started, has stopped, waits for disk space, or is replacing its damaged data.
         case unavailable
         /// The node follows a leader, or waits for one.
         case follower

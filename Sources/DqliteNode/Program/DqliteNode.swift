@@ -200,10 +200,13 @@ public final class DqliteNode: Service {
             }
             await Self.end(member)
             self.replacement.remember(member.driver.view.configuration)
-            if let error = member.log.failure, error.isDamage || error.lacksSpace {
+            let state = member.state.current
+            // A lack of space, in the log or elsewhere, must hide no other failure.
+            if let error = member.log.failure, error != .closed,
+                error.isDamage || (state.failure?.lacksSpace ?? error.lacksSpace)
+            {
                 throw DqliteNodeError(.engine, "cannot use the log", error)
             }
-            let state = member.state.current
             guard var failure = state.failure else { return state.mayReplaceData ? state.damage : nil }
             failure.message = "the node has stopped: \(failure)"
             throw failure
@@ -236,9 +239,7 @@ public final class DqliteNode: Service {
             group.cancelAll()
         }
         // A damaged log is reported together with its repair, and a full disk together with the wait for space.
-        if let failure = member.state.current.failure, member.log.damage == nil, !failure.lacksSpace,
-            member.log.failure?.lacksSpace != true
-        {
+        if let failure = member.state.current.failure, member.log.damage == nil, !failure.lacksSpace {
             self.logger.critical("The node has failed", metadata: ["error": "\(failure)"])
         }
     }

@@ -75,7 +75,12 @@ final class Member: Sendable {
         let transport = PeerTransport(
             greeter: greeter, group: PeerEventLoop.group, dial: peers.dialPeer, logger: logger)
         let clusterLog = ClusterLog(start.configurations.last?.configuration, logger: logger)
-        var delegate = RaftDriver.Delegate(self.snapshots, failed: failed)
+        var delegate = RaftDriver.Delegate(self.snapshots) { error in
+            // Raft passes on only the words of a failed log.
+            var error = error
+            if log.failure?.lacksSpace == true { error.lacksSpace = true }
+            failed(error)
+        }
         delegate.viewChanged = { view in
             state.change { if view.term >= $0.view.term { ($0.view, $0.isRunning) = (view, true) } }
             clusterLog.changed(view)

@@ -57,5 +57,12 @@ struct Removal: Equatable, Sendable {
 
 extension Watchers<MemberState> {
     /// Stops the node for a reason. Call this on any thread.
-    func fail(_ reason: DqliteNodeError) { self.change { $0.failure = $0.failure ?? reason } }
+    ///
+    /// The first reason counts, unless it is a lack of space. The node survives that, so it must hide no other reason,
+    /// such as a failed sync (rule 20).
+    func fail(_ reason: DqliteNodeError) {
+        self.change { state in
+            if state.failure.map({ $0.lacksSpace && !reason.lacksSpace }) ?? true { state.failure = reason }
+        }
+    }
 }

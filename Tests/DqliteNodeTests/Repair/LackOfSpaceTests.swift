@@ -76,6 +76,17 @@ import Testing
         }
     }
 
+    @Test(arguments: 0...2) func lackOfSpaceHidesNoFailedSync(position: Int) {
+        var operations: [FileError.Operation] = [.write, .rename]
+        operations.insert(.sync, at: position)
+        let state = Watchers(MemberState())
+        for operation in operations {
+            state.fail(DqliteNodeError(.engine, FileError(operation, file: "\(operation).db", code: ENOSPC)))
+        }
+        #expect(state.current.failure?.lacksSpace == false)
+        #expect(state.current.failure?.message.contains("sync.db") == true)
+    }
+
     @Test func otherFailureEndsTheNode() async throws {
         try await self.cluster.withMembers(1) { nodes in
             _ = try await nodes[0].node.waitUntilReady()

@@ -3,7 +3,7 @@ import Logging
 import ServiceLifecycle
 import Synchronization
 
-/// Lets a node without a member wait for disk space (rule 21). The program may use the other nodes meanwhile.
+/// Lets a node without a member wait for disk space (rule 21).
 final class SpaceWait: Sendable {
     /// The space for a new log, in bytes.
     private let needed: Int
