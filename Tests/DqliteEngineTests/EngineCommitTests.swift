@@ -74,7 +74,7 @@ struct EngineCommitTests {
         #expect(try one.query("SELECT count(*) FROM t").rows == [[.integer(1)]])
         // The open transaction is rolled back, and its session gets the reason once.
         let lost = failure { try two.query("SELECT count(*) FROM t") }
-        #expect(lost?.code == 13)
+        #expect(lost?.code == 516)
         #expect(lost?.message.contains("rolled back") ?? false)
         #expect(try two.query("SELECT count(*) FROM t").rows == [[.integer(1)]])
         engine.log.change { $0.refusal = nil }

@@ -73,9 +73,10 @@ struct EngineStopTests {
         let second = try session.startQuery(insert, sink: CollectingSink(pausesAfterEachPart: true))
         second.wait { $0.pauses == 1 }
         session.session.interrupt()
-        #expect(second.waitForEnd() == .failure(EngineError(code: 9, message: "interrupted")))
-        #expect(try session.query("SELECT count(*) FROM t").rows == [[.integer(0)]])
-        try session.exec("COMMIT")
+        // Like sqlite3_reset, this keeps the changes.
+        #expect(failure { try session.rows(of: second) }?.outcome == .unknown)
+        #expect(try session.query("SELECT count(*), changes() FROM t").rows == [[.integer(100), .integer(100)]])
+        try session.exec("ROLLBACK")
         // Outside of a transaction, the statement is committed before its rows are sent.
         let third = try session.startQuery(insert, sink: CollectingSink(pausesAfterEachPart: true))
         third.wait { $0.pauses == 1 }
@@ -88,6 +89,35 @@ struct EngineStopTests {
         #expect(error.outcome == .committed)
         #expect(try session.query("SELECT count(*) FROM t").rows == [[.integer(100)]])
         try engine.session().exec("INSERT INTO t VALUES (1)")
+    }
+
+    @Test("an interrupt at any moment after the first part of a write only drops rows", arguments: ["", "TEMP"])
+    func interruptedRowsOfWrite(kind: String) throws {
+        let engine = try TestEngine { $0.partSize = 64 }
+        let session = try engine.session()
+        try session.exec(
+            "CREATE \(kind) TABLE t AS WITH s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s LIMIT 5000) "
+                + "SELECT 0 AS a FROM s")
+        if kind.isEmpty { try session.exec("BEGIN") }
+        for _ in 0..<50 {
+            let sink = try session.startQuery("UPDATE t SET a = a + 1 RETURNING a")
+            sink.wait { $0.partCount > 0 }
+            session.session.interrupt()
+            _ = sink.waitForEnd()
+        }
+        if kind.isEmpty { try session.exec("COMMIT") }
+        #expect(try session.query("SELECT DISTINCT a FROM t").rows == [[.integer(50)]])
+    }
+
+    @Test("another failure after the first part of a write ends its transaction, and the next request says so")
+    func failedRowsOfWrite() throws {
+        let engine = try TestEngine { $0.partSize = 64 }
+        let session = try engine.session("test", .dqlite)
+        try session.exec("CREATE TABLE t (a); BEGIN; INSERT INTO t VALUES (1)")
+        let insert = "INSERT INTO t VALUES (zeroblob(99)), (zeroblob(99)), (zeroblob(99)), (char(0)) RETURNING a"
+        #expect(failure { try session.query(insert) }?.message.contains("rolled back") == true)
+        #expect(failure { try session.exec("INSERT INTO t VALUES (2)") }?.message.contains("rolled back") == true)
+        #expect(try session.query("SELECT count(*) FROM t").rows == [[.integer(0)]])
     }
 
     @Test("a request can time out while it runs, is paused, or waits for the write lock or a thread")
@@ -217,6 +247,8 @@ struct EngineStopTests {
             return
         }
         #expect(error.code == 516)
+        // The client may have skipped that error together with the rows.
+        #expect(failure { try one.exec("INSERT INTO t VALUES (1)") }?.code == 516)
         #expect(try one.query("SELECT DISTINCT a FROM t").rows == [[.integer(0)]])
     }
 

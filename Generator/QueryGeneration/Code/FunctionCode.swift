@@ -58,7 +58,7 @@ struct FunctionCode {
     }
 
     private func writeFunction(_ file: inout SwiftFile) {
-        // The result of `:many` must be used, because an unread stream would interrupt the statement.
+        // The result of `:many` must be used, because only reading it reports a failure after the first rows.
         if !self.function.isReadOnly, self.function.command != .many, self.function.command != .exec {
             file.line("@discardableResult")
         }

@@ -222,9 +222,13 @@ final class Database: AlarmTarget {
 
     /// Requests the write lock for the session with this number. A session that has to wait is notified by
     /// ``DatabaseSession/writeLockGranted(_:)`` or ``DatabaseSession/writeLockTimedOut(_:)``.
-    func requestWriteLock(for session: UInt64, timeout: Duration, patience: Duration?) -> WriterQueue.LockResult {
+    func requestWriteLock(
+        for session: UInt64, timeout: Duration, patience: Duration?, earlierTurns: Int
+    ) -> WriterQueue.LockResult {
         let now = self.parts.clock.now
-        let result = self.state.withLock { $0.queue.request(session, now: now, timeout: timeout, patience: patience) }
+        let result = self.state.withLock {
+            $0.queue.request(session, now: now, timeout: timeout, patience: patience, earlierTurns: earlierTurns)
+        }
         if case .waits = result { self.setAlarm(at: now + timeout) }
         return result
     }

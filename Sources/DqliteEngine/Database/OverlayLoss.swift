@@ -57,6 +57,16 @@ enum OverlayLoss: Equatable, Sendable {
         }
     }
 
+    /// The error for a request that has committed nothing to the overlay. It has not asked for any space yet, so it may
+    /// well succeed if it runs again.
+    var errorOfBystander: EngineError {
+        guard case .noSpace(let text) = self else { return self.error(outcome: .notCommitted) }
+        return EngineError(
+            code: FailureCode.abortRollback,
+            message: "the transaction was rolled back because another write has failed (\(text)); run it again",
+            outcome: .notCommitted)
+    }
+
     static let lostState = "the session has lost its TEMP objects and settings, so open another one"
 
     /// Returns the error for all further requests of a session whose TEMP objects and settings were on the overlay. Its

@@ -14,7 +14,8 @@ struct WriterQueue {
         var ticket: Ticket
         var since: Instant
         var deadline: Instant
-        var place: Backlog.Place
+        /// The place of a new request, or `nil` if the request has begun, so that no overload refuses it.
+        var place: Backlog.Place?
     }
 
     /// A wait that timed out.
@@ -31,6 +32,9 @@ struct WriterQueue {
         case waits(Ticket)
     }
 
+    /// The number of statements for which a request waits only once. A longer script lets the others catch up.
+    private static let turnsInARow: Int = 16
+
     /// The session that holds the lock, and the time at which it acquired the lock.
     private(set) var holder: (owner: Owner, since: Instant)?
     private(set) var waiters = Queue<Waiter>()
@@ -41,8 +45,12 @@ struct WriterQueue {
 
     /// Requests the lock. If the session already holds the lock, the request succeeds immediately.
     ///
-    /// - Parameter patience: The timeout of the whole request, within which its client would try again.
-    mutating func request(_ owner: Owner, now: Instant, timeout: Duration, patience: Duration? = nil) -> LockResult {
+    /// - Parameters:
+    ///   - patience: The timeout of the whole request, within which its client would try again.
+    ///   - earlierTurns: How often the same request has had the lock, for earlier statements.
+    mutating func request(
+        _ owner: Owner, now: Instant, timeout: Duration, patience: Duration? = nil, earlierTurns: Int = 0
+    ) -> LockResult {
         guard let holder else {
             self.holder = (owner, now)
             return .granted
@@ -50,8 +58,14 @@ struct WriterQueue {
         if holder.owner == owner { return .granted }
         self.lastTicket += 1
         let place = self.backlog.place(at: Self.seconds(now), timeout: (patience ?? timeout) / .seconds(1))
-        self.waiters.append(
-            Waiter(owner: owner, ticket: self.lastTicket, since: now, deadline: now + timeout, place: place))
+        let waiter: Waiter = Waiter(
+            owner: owner, ticket: self.lastTicket, since: now, deadline: now + timeout,
+            place: earlierTurns == 0 ? place : nil)
+        if earlierTurns.isMultiple(of: Self.turnsInARow) {
+            self.waiters.append(waiter)
+        } else {
+            self.waiters.prepend(waiter)
+        }
         return .waits(self.lastTicket)
     }
 
@@ -70,7 +84,7 @@ struct WriterQueue {
         }
         let next = self.waiters.popFirst()
         self.holder = next.map { ($0.owner, now) }
-        if let next, self.backlog.served(next.place, before: self.waiters.count, at: Self.seconds(now)) {
+        if let place = next?.place, self.backlog.served(place, before: self.waiters.count, at: Self.seconds(now)) {
             self.refuseExcess(at: Self.seconds(now))
         }
         return next
@@ -79,7 +93,7 @@ struct WriterQueue {
     private mutating func refuseExcess(at now: Double) {
         for rest in (0..<self.waiters.count).reversed() {
             guard let waiter = self.waiters.popFirst() else { return }
-            let isRefused = rest > 0 && self.backlog.refuses(waiter.place, at: now)
+            let isRefused = rest > 0 && waiter.place.map { self.backlog.refuses($0, at: now) } == true
             if isRefused { self.refused.append(waiter) } else { self.waiters.append(waiter) }
         }
     }

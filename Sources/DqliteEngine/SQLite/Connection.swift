@@ -382,8 +382,8 @@ final class Connection {
 
     /// Runs a statement of a client. SQLite compiles it again if the schema has changed.
     func running<Result>(_ body: () -> Result) -> Result {
-        // On the overlay, a lack of memory would roll back the transaction, even if the statement only reads.
-        self.view == .committed ? self.compiling(body) : self.charged(body)
+        // A lack of memory would end a transaction or a held snapshot, even if the statement only reads.
+        self.view == .committed && self.isInAutocommit ? self.compiling(body) : self.charged(body)
     }
 
     /// Charges the memory that SQLite allocates during `body` to this connection.

@@ -97,6 +97,7 @@ final class Progress {
     }
 
     func mayContinue() -> Bool {
+        if self.stopFlag.stopsOnlyBetweenRows { return true }
         if self.stopFlag.isSet { return false }
         self.checks += 1
         guard self.isBrief else {

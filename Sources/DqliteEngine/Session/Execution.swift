@@ -145,6 +145,8 @@ final class Execution: @unchecked Sendable {
     var rest: Script
     /// The statements of an atomic batch, until it has ended. Each one is a script of its own.
     var batch: AtomicBatch?
+    /// How often the request has asked for the write lock. Outside of a transaction, each statement does.
+    var turns: Int = 0
     var run = Run()
     var gate = Gate()
     var effects = Effects()

@@ -29,6 +29,8 @@ struct RowStream {
 
     private var next = Next.step
     private(set) var hasStepped = false
+    /// Whether the statement is a write that has nothing left to do but to return its rows.
+    private(set) var hasMadeChanges: Bool = false
     /// Whether the number of columns has changed since the last run of the statement.
     private(set) var columnsHaveChanged = false
     /// Receives the rows too, if it is set before the first step.
@@ -51,6 +53,9 @@ struct RowStream {
                 guard result == SQLITE_ROW || result == SQLITE_DONE else { return .failed(ResultCode(result)) }
                 if isFirst {
                     self.hasStepped = true
+                    // SQLite makes all changes of a statement with RETURNING before its first row.
+                    self.hasMadeChanges = result == SQLITE_ROW && statement.traits.contains(.changesRows)
+                    if self.hasMadeChanges { stopFlag.stopOnlyBetweenRows() }
                     self.columnsHaveChanged = !statement.refreshColumns(withTypes: Output.hasColumnTypes)
                 }
                 self.next = result == SQLITE_ROW ? .row : .end

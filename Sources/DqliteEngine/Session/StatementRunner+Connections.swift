@@ -119,7 +119,7 @@ extension StatementRunner {
         guard let overlay = self.overlay else { return }
         self.stopFlag.attach(nil)
         if self.isInTransaction {
-            self.abort = loss.error(outcome: .notCommitted)
+            self.abort = loss.errorOfBystander
             self.transactionEnd = self.abort
             // The next writer of an overlay that still exists must find it unlocked.
             if !self.overlayIsVoid { overlay.connection.rollBack() }

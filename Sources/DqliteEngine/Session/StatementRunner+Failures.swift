@@ -10,7 +10,7 @@ extension StatementRunner {
         if code.primary == SQLITE_INTERRUPT || (code.primary == SQLITE_NOMEM && self.stopFlag.isSet) {
             return self.stopped()
         }
-        if UInt64(code.value) == FailureCode.notLeader { return self.database.lastLoss.error(outcome: .notCommitted) }
+        if UInt64(code.value) == FailureCode.notLeader { return self.database.lastLoss.errorOfBystander }
         var error = EngineError(code: UInt64(code.value), message: self.message(of: code))
         error.mayQuote = error.message != code.text && self.connection?.isForeign(error.message) == true
         if code.primary == SQLITE_ERROR, let missing = self.connection?.missingDefinition {

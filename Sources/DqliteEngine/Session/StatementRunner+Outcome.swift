@@ -94,7 +94,7 @@ extension StatementRunner {
         case .failure(let failure), .rejection(let failure): error = failure
         case .stopped(let reason, let moment): error = self.error(for: reason, at: moment)
         case .lost(let loss):
-            error = loss.error(outcome: self.outcome)
+            error = self.running.effects.commits == nil ? loss.errorOfBystander : loss.error(outcome: self.outcome)
             if self.stateLoss != nil { error.message += "; \(OverlayLoss.lostState)" }
             self.abort = nil
         }
@@ -106,6 +106,9 @@ extension StatementRunner {
         if self.running.effects.expectsTransaction, !self.isInTransaction {
             if error.code != FailureCode.abortRollback { error.message += "; the transaction was rolled back" }
             self.transactionEnd = self.transactionEnd ?? error
+            // With the dqlite encoding, a client that has stopped reading the rows skips this error. Its next statement
+            // would be committed alone.
+            if self.encoding == .dqlite, self.running.run.parts.ended > 0 { self.abort = error }
         }
         return error
     }

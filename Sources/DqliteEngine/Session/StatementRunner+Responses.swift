@@ -1,3 +1,4 @@
+internal import CSQLite
 internal import DqliteProtocol
 
 /// Takes a response from the end of its statements to the sink.
@@ -38,6 +39,7 @@ extension StatementRunner {
     /// - Returns: Its response.
     private func abandonRequest(_ error: Execution.Response, stoppedBy reason: StopReason?) -> Execution.Response {
         let execution = self.running
+        let losesShownWrite: Bool = self.isShowingWrite && !self.keepShownWrite(stoppedBy: reason)
         var moment: Execution.Moment = execution.run.hasEnded ? .finished : .running
         if reason != nil, self.isLockedOut(execution) { moment = .lockedOut }
         if let reason { self.reportStop(reason) }
@@ -48,7 +50,7 @@ extension StatementRunner {
         }
         let isChecking = execution.batch?.isChecking == true
         let position = self.abandonBatch()
-        if let reason, self.rollsBack(reason) { self.overlay?.connection.rollBack() }
+        if losesShownWrite || reason.map(self.rollsBack) == true { self.overlay?.connection.rollBack() }
         switch (error, reason) {
         case (.lost(let loss), _), (_, .overlayLost(let loss)?): return .lost(loss)
         case (_, let reason?): return .stopped(reason, moment)
@@ -57,6 +59,21 @@ extension StatementRunner {
             return .failure(isChecking && error.code != FailureCode.changedRead ? Self.failureOfCheck(error) : error)
         default: return error
         }
+    }
+
+    /// Whether the client has received rows of a write that has not ended, and so takes it for a success (rule 70).
+    private var isShowingWrite: Bool {
+        let run: Execution.Run = self.running.run
+        return run.stream.hasMadeChanges && run.parts.ended > 0 && run.held == nil && !run.hasEnded
+    }
+
+    /// Ends such a write without its remaining rows. Returns `false` if it has to end its transaction instead.
+    private func keepShownWrite(stoppedBy reason: StopReason?) -> Bool {
+        // Outside of a transaction, only a write to a TEMP table gets here.
+        guard reason == .interrupted || !self.isInTransaction, let statement = self.running.run.statement,
+            sqlite3_stmt_busy(statement.handle) != 0, statement.reset() == SQLITE_OK
+        else { return false }
+        return (try? self.endStatement()) != nil
     }
 
     /// Ends the operation if its response has passed the gate.

@@ -98,8 +98,12 @@ extension StatementRunner {
     }
 
     private func beginProgress(of statement: Statement, on connection: Connection) {
-        self.stopFlag.attach(connection.handle)
         let execution = self.running
+        if execution.run.stream.hasMadeChanges {
+            self.stopFlag.stopOnlyBetweenRows()
+        } else {
+            self.stopFlag.attach(connection.handle)
+        }
         if !execution.run.stream.hasStepped {
             connection.beginMemory(
                 valueSize: max(execution.size, self.prepared?.sql.count ?? 0), patternCount: statement.patternCount)
@@ -142,8 +146,11 @@ extension StatementRunner {
             // An import may restore a backup of a database that already had such a name.
             if !self.database.exists, execution.replacement == nil { try DatabaseName.checkNew(self.database.name) }
             try self.database.checkCreation()
-            let patience = execution.context.timeout
-            switch self.database.requestWriteLock(for: self.number, timeout: self.writeTimeout, patience: patience) {
+            defer { execution.turns += 1 }
+            switch self.database.requestWriteLock(
+                for: self.number, timeout: self.writeTimeout, patience: execution.context.timeout,
+                earlierTurns: execution.turns)
+            {
             case .granted: self.holdsWriteLock = true
             case .waits(let ticket): return ticket
             }
@@ -212,7 +219,7 @@ extension StatementRunner {
             execution.run.held = HeldResult(
                 limit: self.configuration.maximumHeldResult, memory: self.database.parts.sessionMemory)
         }
-        // Use a savepoint, so that only this statement is undone if its rows cannot be delivered.
+        // Use a savepoint, so that only this statement is undone if it fails before its first part.
         if traits.contains(.writes), statement.columnCount > 0, !traits.contains(.isPragma), !connection.isInAutocommit,
             !execution.context.isBatch
         {
@@ -283,7 +290,7 @@ extension StatementRunner {
     }
 
     /// Cleans up the connection after a statement has ended.
-    private func endStatement() throws(EngineError) {
+    func endStatement() throws(EngineError) {
         let execution = self.running
         let (statement, connection) = self.current
         statement.reset()

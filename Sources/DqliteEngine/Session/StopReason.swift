@@ -117,7 +117,7 @@ extension EngineError {
                 code: FailureCode.abortRollback,
                 message: "the result was abandoned because the client did not read it for \(limit.text)")
         case .overlayLost(let loss):
-            self = loss.error(outcome: .notCommitted)
+            self = loss.errorOfBystander
         case .snapshotTooOld(let limit):
             self.init(
                 code: FailureCode.abortRollback,

@@ -26,6 +26,14 @@ struct Queue<Element> {
         self.count += 1
     }
 
+    mutating func prepend(_ element: Element) {
+        // This makes room, and the element then moves around the ring.
+        self.append(element)
+        let mask: Int = self.elements.count - 1
+        self.elements.swapAt((self.head + self.count - 1) & mask, (self.head + mask) & mask)
+        self.head = (self.head + mask) & mask
+    }
+
     mutating func popFirst() -> Element? {
         guard self.count > 0 else { return nil }
         let element = self.elements[self.head]

@@ -30,6 +30,9 @@ final class StopFlag: Sendable {
     /// thread uses this.
     nonisolated(unsafe) var query: RunningQuery?
 
+    /// Whether only the engine may stop the statement, between two rows. Only the operation's thread uses this.
+    nonisolated(unsafe) private(set) var stopsOnlyBetweenRows: Bool = false
+
     var isSet: Bool { self.value.load(ordering: .acquiring) }
 
     /// Why the operation has to stop, or `nil` if it may continue.
@@ -83,8 +86,16 @@ final class StopFlag: Sendable {
     /// Sets the connection that ``set(_:)`` interrupts, or protects the last one from interrupts if `connection` is
     /// `nil`.
     func attach(_ connection: OpaquePointer?) {
+        self.stopsOnlyBetweenRows = false
         if connection == nil, !self.isAttached.load(ordering: .relaxed) { return }
         self.state.withLock { $0.connection = connection.map(Handle.init) }
         self.isAttached.store(connection != nil, ordering: .relaxed)
+    }
+
+    /// Keeps SQLite from stopping the statement until the next call of ``attach(_:)``. If SQLite stopped a write, it
+    /// would roll back the whole transaction.
+    func stopOnlyBetweenRows() {
+        self.attach(nil)
+        self.stopsOnlyBetweenRows = true
     }
 }
