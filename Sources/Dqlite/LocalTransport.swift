@@ -56,9 +56,15 @@ final class LocalTransport: LinkTransport {
         (self.caller, self.limits, self.closePromise) = (caller, limits, caller.eventLoop.makePromise())
         self.state = Mutex(State(scheduler: RequestScheduler(limits: unlimited)))
         self.sessions = Mutex(Sessions(slots: SlotSessions(caller: caller)))
+        caller.localLinks.add(ObjectIdentifier(self)) { [weak self] in
+            self?.close(DqliteError(.connectionClosed, reason: "the node has stopped"))
+        }
     }
 
-    deinit { self.closePromise.succeed() }
+    deinit {
+        self.caller.localLinks.remove(ObjectIdentifier(self))
+        self.closePromise.succeed()
+    }
 
     var eventLoop: any EventLoop { self.caller.eventLoop }
     var isLocal: Bool { true }

@@ -199,6 +199,8 @@ public final class DqliteNode: Service {
                 if member.state.current.failure == nil { await member.backup.status.storeChanges(within: .seconds(5)) }
             }
             await Self.end(member)
+            // Their requests have had their responses by now, which know more about an outcome than a closed link.
+            clients.localLinks.closeAll()
             self.replacement.remember(member.driver.view.configuration)
             let state = member.state.current
             // A lack of space, in the log or elsewhere, must hide no other failure.

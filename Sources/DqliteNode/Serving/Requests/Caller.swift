@@ -21,6 +21,7 @@ package struct Caller: Sendable {
     package var address: String { self.node.address }
     /// The index of the last entry that this node has applied.
     package var appliedIndex: UInt64 { self.node.cluster.appliedIndex.rawValue }
+    package var localLinks: LocalLinks { self.node.localLinks }
 
     /// Throws an error if the caller has to send a request to the leader instead.
     func admit(_ context: RequestContext) throws(EngineError) {
