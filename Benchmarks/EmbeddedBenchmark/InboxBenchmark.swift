@@ -32,9 +32,15 @@ struct InboxBenchmark {
             WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 30000)
             INSERT INTO message SELECT i, abs(random() % 3000), hex(randomblob(40)) FROM n
             """)
+        for isFixed in [true, false] { try await self.measure(isFixed: isFixed) }
+    }
+
+    /// - Parameter isFixed: Whether the observers pass a query, which the nodes can check, instead of a closure.
+    private func measure(isFixed: Bool) async throws {
+        self.counts.results.store(0, ordering: .relaxed)
         try await withThrowingTaskGroup(of: Void.self) { group in
             defer { group.cancelAll() }
-            for user in 0..<Self.observers { group.addTask { try await self.observe(user) } }
+            for user in 0..<Self.observers { group.addTask { try await self.observe(user, isFixed: isFixed) } }
             while self.counts.both.results < Self.observers { try await Task.sleep(for: .milliseconds(50)) }
             // The first change of a page wakes each client, whose first result it may have acted upon.
             let count = Self.insertsPerSecond * self.turns.rounds
@@ -43,20 +49,22 @@ struct InboxBenchmark {
             try await self.insert(3 * count)
             let (after, used) = (self.counts.both, ProcessFigures.ownProcessorTime() - processor)
             let runs = Double(after.runs - before.runs) / Double(after.results - before.results)
-            printLine("\(Self.observers) inboxes, \(Self.insertsPerSecond) inserts per second")
+            let form: String = isFixed ? "a query" : "a closure"
+            printLine("\(Self.observers) inboxes with \(form), \(Self.insertsPerSecond) inserts per second")
             printLine("  runs in the client for each changed result:", format(runs, 2))
             printLine("  inserts per second that would fill a processor:", format(Double(3 * count) / used, 0))
         }
     }
 
-    private func observe(_ user: Int) async throws {
-        let inbox = self.copies[user % self.copies.count].observe { [counts] snapshot in
+    private func observe(_ user: Int, isFixed: Bool) async throws {
+        var inbox = self.copies[user % self.copies.count].observe { [counts] snapshot in
             counts.runs.add(1, ordering: .relaxed)
             return try await snapshot.query(
                 "SELECT id, text FROM message WHERE user = \(user) ORDER BY id DESC LIMIT 20"
             )
             .collect()
         }
+        inbox.hasFixedQueries = isFixed
         for try await _ in inbox { self.counts.results.add(1, ordering: .relaxed) }
     }
 

@@ -35,7 +35,7 @@ extension DqliteError {
             return .retry
         default: break
         }
-        // A leader rolls back open transactions when it transfers its leadership.
+        // A leader rolls back open transactions when it transfers its leadership, or has no space for another write.
         var isTemporary = self.isBusy || result == FailureCode.abortRollback
         if code == .transactionEnded { isTemporary = (self.underlyingError as? DqliteError)?.isTemporary ?? false }
         let (isLate, isCrowded) = (code == .deadlineExceeded || code == .noLeader, code == .tooManyRequests)
@@ -43,7 +43,7 @@ extension DqliteError {
         let isAway = rejection == FailureCode.cannotOpen || rejection == FailureCode.interrupted
         let mayPass =
             switch caller {
-            case .call, .exactlyOnceWrite, .callOfWork: self.isBusy || isCrowded
+            case .call, .exactlyOnceWrite, .callOfWork: self.isBusy || isCrowded || result == FailureCode.abortRollback
             case .transaction: isTemporary
             case .changeOfMembers: result == FailureCode.busy
             case .readOnMember: isTemporary || isCrowded || isAway

@@ -120,9 +120,6 @@ extension DqliteRowSequence.AsyncIterator {
         guard let row = try await self.next() else { return nil }
         let element = try self.decoded(row, decode)
         guard try await self.next() != nil else { return element }
-        // Read the remaining rows of a write. Otherwise, the client would interrupt the statement, and SQLite would
-        // roll back the transaction.
-        if !query.onlyReads { while try await self.next() != nil {} }
         throw self.within(
             DqliteError(
                 .severalRows, outcome: self.outcome, reason: "the statement returned more than one row",

@@ -66,6 +66,7 @@ extension DqliteQueryable {
     /// ```
     /// - Parameters:
     ///   - query: One statement, or several separated by semicolons. Interpolated values become the parameters.
+    ///     Outside of a transaction, each statement is committed alone. To commit all or none, use a ``DqliteBatch``.
     ///   - options: Overrides for this call.
     ///   - file: The file of the call, which errors name.
     ///   - line: The line of the call, which errors name.

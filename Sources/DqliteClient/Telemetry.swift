@@ -38,7 +38,7 @@ final class Telemetry: Sendable {
     }
 
     /// Runs a call.
-    func measure<Value, Failure: Error>(
+    fileprivate func measure<Value, Failure: Error>(
         _ operation: Operation, sql: String?, in database: String, _ file: String, _ line: Int,
         _ body: () async throws(Failure) -> Value
     ) async throws(Failure) -> Value {
@@ -96,6 +96,20 @@ final class Telemetry: Sendable {
             attributes["error.type"] = kind
             attributes["db.response.status_code"] = known?.server.map { "\($0.extendedResultCode)" }
             attributes["dqlite.outcome"] = known.map { "\($0.outcome)" }
+        }
+    }
+}
+
+extension Telemetry? {
+    /// Runs a call in a span, unless it is a part of another call. `body` gets the options for its own parts.
+    @inline(__always)
+    func measure<Value, Failure: Error>(
+        _ operation: Telemetry.Operation?, sql: String?, in database: String, _ options: DqliteCallOptions,
+        _ file: String, _ line: Int, _ body: (DqliteCallOptions) async throws(Failure) -> Value
+    ) async throws(Failure) -> Value {
+        guard let telemetry = self, let operation, !options.context.isMeasured else { return try await body(options) }
+        return try await telemetry.measure(operation, sql: sql, in: database, file, line) { () async throws(Failure) in
+            try await body(options.measured)
         }
     }
 }

@@ -70,6 +70,14 @@ package enum SQLText {
         }
     }
 
+    /// Returns `true` if the first statement is an INSERT, REPLACE, UPDATE, or DELETE.
+    package static func changesRows(_ sql: String) -> Bool {
+        let verbs: [StaticString] = ["INSERT", "REPLACE", "UPDATE", "DELETE"]
+        return self.withBytes(of: sql) { sql in
+            self.verb(of: sql).map { verb in verbs.contains { verb.isWord($0, in: sql) } } ?? false
+        }
+    }
+
     /// Returns the first token of the first statement after its common tables.
     private static func verb(of sql: UnsafeRawBufferPointer) -> SQLToken? {
         guard let first = self.first(in: sql) else { return nil }
@@ -90,6 +98,14 @@ package enum SQLText {
 
     /// Returns `true` if one of the statements can open a transaction.
     package static func mayBegin(_ sql: String) -> Bool { self.hasStatement("BEGIN", or: "SAVEPOINT", in: sql) }
+
+    /// Returns `true` if one of the statements can leave a setting, a TEMP object, or an attached database behind.
+    package static func mayChangeSession(_ sql: String) -> Bool {
+        if self.hasStatement("PRAGMA", or: "ATTACH", in: sql) { return true }
+        // A PRAGMA takes effect even below EXPLAIN. The name of the schema `temp` can have any kind of quotes.
+        return self.hasStatement("CREATE", or: "EXPLAIN", in: sql)
+            && (self.contains("PRAGMA", in: sql) || sql.lowercased().contains("temp"))
+    }
 
     private static func hasStatement(_ keyword: StaticString, or other: StaticString, in sql: String) -> Bool {
         self.withBytes(of: sql) { sql in

@@ -26,7 +26,7 @@ import Testing
         Ban(
             pattern: #"\.lease\("#, example: "try await leader.lease(",
             // A local read tries its member once.
-            allowed: ["Attempts.swift", "DqliteClient+LocalReads.swift", "DqliteClient+LocalTransactions.swift"],
+            allowed: ["Attempts.swift", "DqliteClient+LocalReads.swift"],
             replacement: "call DqliteClient.retry or retryInSession instead of writing another loop"),
         Ban(
             pattern: #"[bB]ackoff\w*\??\.next\("#, example: "backoff.next(using: &random)",

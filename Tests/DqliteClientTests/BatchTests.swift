@@ -47,6 +47,7 @@ import Testing
         }
         try await test.expect("BEGIN IMMEDIATE", done)
         if encoding == .dqlite { try await test.expectRevisionCheck(isOld: isOld) }
+        try await test.expect("SAVEPOINT dqlite_1", done)
         for rows in isOld ? Array(repeating: 127, count: 9) + [57] : [500, 500, 200] {
             let request = try await test.next()
             guard case .execSQL(let message) = request.body else {
@@ -58,6 +59,7 @@ import Testing
             try await test.respond(
                 to: request, .result(ResultResponse(lastInsertRowID: 0, rowsAffected: UInt64(rows))))
         }
+        try await test.expect("RELEASE dqlite_1", done)
         try await test.expect("COMMIT", done)
         try await inserting
     }

@@ -162,7 +162,7 @@ import Testing
         }
     }
 
-    @Test func outcomeIsUnknownIfStatementsWereInFlightWhenTransactionEnded() async throws {
+    @Test func noStatementOfAnotherTaskFollowsTheEndOfATransaction() async throws {
         let test = try await TestConnection(.dqlite)
         let task = Task {
             try await test.connection.withTransaction { transaction in
@@ -175,13 +175,30 @@ import Testing
         }
         try await test.expect("BEGIN IMMEDIATE", done)
         let first = try await test.next()
-        // Submit both statements before the node responds to the first.
-        while test.connection.transactionSlot.current?.runningCount != 2 { await Task.yield() }
+        while test.connection.transactionSlot.current?.turns.change({ $0.hasWaiters }) != true { await Task.yield() }
         try await test.respond(to: first, failure(13, "database or disk is full"))
-        try await test.respond(to: try await test.next(), done)
         try await test.expect("ROLLBACK", failure(1, "no transaction"))
         let error = await #expect(throws: DqliteError.self) { try await task.value }
-        #expect(error?.outcome == .unknown)
+        #expect(error?.outcome == .notCommitted)
+    }
+
+    /// Nodes up to 0.5.0 undo such a write alone if it is canceled or fails.
+    @Test(arguments: bothEncodings, [false, true])
+    func commitWaitsForTheUnreadRowsOfAWrite(_ encoding: WireEncoding, fails: Bool) async throws {
+        let test = try await TestConnection(encoding)
+        let task = Task {
+            try await test.connection.withTransaction { _ = try await $0.query("DELETE FROM t RETURNING n") }
+        }
+        try await test.expect("BEGIN IMMEDIATE", done)
+        if encoding == .dqlite { try await test.expectRevisionCheck() }
+        let write = try await test.next()
+        let state = try #require(test.connection.transactionSlot.current)
+        try await test.respond(to: write, part([1], more: true))
+        while !state.hasFinished { await Task.yield() }
+        try #require(try await test.sent().isEmpty)
+        try await test.respond(to: write, fails ? failure(1, "cannot send a row", .notCommitted) : part([2]))
+        try await test.expect(fails ? "ROLLBACK" : "COMMIT", done)
+        #expect((try? await task.value) == nil ? fails : !fails)
     }
 
     @Test(arguments: bothEncodings)

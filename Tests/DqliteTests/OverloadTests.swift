@@ -44,6 +44,26 @@ struct OverloadTests {
         }
     }
 
+    @Test func scriptThatHasBegunIsNotRefused() async throws {
+        try await self.withCrowd { crowd, database in
+            try await database.execute("CREATE TABLE t (n)")
+            async let calls = crowd.run(0..<500, interval: .seconds(1) / 127)
+            try await inTasks(40) { number in
+                try await Task.sleep(for: .milliseconds(100 * number))
+                let script: DqliteQuery = "INSERT INTO t VALUES (\(number)); INSERT INTO t VALUES (\(number))"
+                do throws(DqliteError) {
+                    try await database.execute(script, options: DqliteCallOptions(timeout: .seconds(2)))
+                } catch {
+                    #expect(!error.isOverload || error.outcome == .notCommitted)
+                }
+            }
+            #expect(try await calls.contains { $0.error != nil })
+            // Only a script that gets its turn in the last moment can still time out between its statements.
+            let halves = try await database.query("SELECT n FROM t GROUP BY n HAVING count(*) = 1").collect()
+            if isTimeSimulated { #expect(halves.count <= 1) }
+        }
+    }
+
     @Test func metricCountsTheRefusals() async throws {
         let metrics = TestMetrics()
         try await withMetricsFactory(metrics) {

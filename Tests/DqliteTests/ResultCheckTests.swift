@@ -4,7 +4,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// A live query runs in the client only for changes that concern it (rule 53).
+/// A fixed live query runs in the client only for changes that concern it (rule 53).
 @Suite(.timeLimit(.minutes(3)), .serialized)
 struct ResultCheckTests {
     private final class Counts: Sendable {
@@ -25,10 +25,12 @@ struct ResultCheckTests {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 defer { group.cancelAll() }
                 group.addTask {
-                    let values = copy.observe { snapshot in
+                    var values = copy.observe { snapshot in
                         counts.runs.add(1, ordering: .relaxed)
                         return try await snapshot.value(query, as: Int.self)
                     }
+                    // This is `observe(query)` with a count of its runs.
+                    values.hasFixedQueries = copy.observe(query).hasFixedQueries
                     for try await value in values { counts.results.withLock { $0.append(value) } }
                 }
                 for sql in ["SELECT 1"] + writes {
@@ -85,5 +87,19 @@ struct ResultCheckTests {
             after: "CREATE VIRTUAL TABLE json_each USING fts5 (text); INSERT INTO json_each VALUES ('word')",
             during: ["INSERT INTO event DEFAULT VALUES", "INSERT INTO json_each VALUES ('word')"])
         #expect(counts == (3, 2))
+    }
+
+    @Test func closureThatComputesAParameterSeesEachCommit() async throws {
+        try await Route.ownNode.with { client, _ async throws in
+            let now = Atomic(0)
+            var due = client.observe {
+                try await $0.values("SELECT n FROM t WHERE n <= \(now.load(ordering: .relaxed))", as: Int.self)
+                    .collect()
+            }.makeAsyncIterator()
+            #expect(try await due.next() == [])
+            now.store(1, ordering: .relaxed)
+            try await client.add(1)
+            #expect(try await due.next() == [1])
+        }
     }
 }

@@ -10,22 +10,20 @@ extension DqliteClient {
     public func execute(
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
-        if !options.context.isProtected, let run = WorkerRun.current(for: self) {
-            return try await run.protect { () async throws(DqliteError) -> DqliteBatchResults in
-                try await self.execute(batch, options: run.patient(options), file: file, line: line)
+        try await self.call(.execute, sql: batch.summary.sql, writes: true, options, file, line) {
+            options async throws(DqliteError) in
+            try await self.protect(options) { () async throws(DqliteError) in
+                try await self.deliver(batch, options, file, line)
             }
         }
-        let summary = batch.summary
-        if let telemetry = self.dialer.telemetry, !options.context.isMeasured {
-            return try await telemetry.measure(.execute, sql: summary.sql, in: self.configuration.database, file, line)
-            {
-                () async throws(DqliteError) in
-                try await self.execute(batch, options: options.measured, file: file, line: line)
-            }
-        }
+    }
+
+    private func deliver(
+        _ batch: DqliteBatch, _ options: DqliteCallOptions, _ file: String, _ line: Int
+    ) async throws(DqliteError) -> DqliteBatchResults {
         let delivery: Delivery
         do throws(DqliteError) {
-            delivery = try await self.attempt(summary, options, file, line) {
+            delivery = try await self.attempt(batch.summary, options, file, line) {
                 (lease, options, deadline) async throws(DqliteError) -> Delivery in
                 let isKnown = lease.connection.opened.has(batch.reads == nil ? .atomicBatch : .checkedReads)
                 guard isKnown || options.context.write?.resolves == true else { return .unsupported }

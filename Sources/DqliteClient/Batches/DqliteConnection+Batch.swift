@@ -6,7 +6,6 @@ extension DqliteConnection {
     public func execute(
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
-        let transaction = self.transactionSlot.current.map { DqliteTransaction(connection: self, state: $0) }
         if let transaction { return try await transaction.execute(batch, options: options, file: file, line: line) }
         guard self.opened.has(.atomicBatch) else { return try await self.imitate(batch, options, file, line) }
         return try await self.execute(batch, options: options, in: nil, file: file, line: line)
@@ -14,16 +13,15 @@ extension DqliteConnection {
 
     /// Sends a batch to a node that knows batches, or asks any node for the results of one.
     func execute(
-        _ batch: DqliteBatch, options: DqliteCallOptions, in transaction: TransactionState?, file: String, line: Int
+        _ batch: DqliteBatch, options: DqliteCallOptions, in transaction: DqliteTransaction?, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
         let summary = batch.summary
         do throws(DqliteError) {
             try self.checkOpen()
             let rows = try await self.run(.execute, summary, in: transaction, options, file, line) {
-                () async throws(DqliteError) -> [DqliteRow] in
-                let requester = self.requester(inTransaction: transaction != nil)
+                requester async throws(DqliteError) -> [DqliteRow] in
                 let origin = RowOrigin(
-                    sql: summary.sql, isReadOnly: false, transaction: transaction, file: file, line: line)
+                    sql: summary.sql, isReadOnly: false, transaction: transaction?.state, file: file, line: line)
                 if options.context.write?.resolves == true {
                     return try await requester.rows(QuerySQLRequest(), options: options, origin: origin).collect()
                 }
@@ -49,7 +47,7 @@ extension DqliteTransaction {
         guard self.connection.opened.has(.atomicBatch) else {
             return try await self.imitate(batch, options, file, line)
         }
-        return try await self.connection.execute(batch, options: options, in: self.state, file: file, line: line)
+        return try await self.connection.execute(batch, options: options, in: self, file: file, line: line)
     }
 }
 

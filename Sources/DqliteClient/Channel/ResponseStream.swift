@@ -23,6 +23,9 @@ final class ResponseStream: Sendable {
         var advance = 0
         /// Whether more than the window may be unread.
         var isBuffering = false
+        /// Whether the request continues although the program no longer reads the result.
+        var runsToEnd: Bool = false
+        var onOver: (@Sendable (DqliteError?) -> Void)?
     }
 
     let id: UInt64
@@ -57,20 +60,21 @@ final class ResponseStream: Sendable {
     /// Delivers a part of the result.
     func append(_ part: ResultPart, isLast: Bool) {
         let (waiter, isBuffering) = self.state.withLock { state -> (CheckedContinuation<Outcome, Never>?, Bool) in
-            guard !state.isAbandoned else { return (nil, false) }
+            guard state.end == nil else { return (nil, false) }
             if isLast { state.end = .success(()) }
-            if state.waiter == nil { state.parts.append(part) }
+            if state.waiter == nil, !state.isAbandoned { state.parts.append(part) }
             state.unread += part.wireSize
             return (state.waiter.take(), state.isBuffering)
         }
         if isBuffering { self.receiveMore() }
+        if isLast { self.reportEnd() }
         waiter?.resume(returning: .success(([part], nil)))
     }
 
     /// Lets the node continue a buffered result. If too much of it is in memory, moves that to a file first.
     private func receiveMore() {
         let (advance, batch) = self.state.withLock { state -> (Int, PartQueue.Batch?) in
-            guard state.end == nil, !state.isAbandoned else { return (0, nil) }
+            guard state.end == nil else { return (0, nil) }
             guard !state.parts.isFull else { return (0, state.parts.beginBatch()) }
             defer { state.advance = state.unread }
             return (state.unread - state.advance, nil)
@@ -87,12 +91,18 @@ final class ResponseStream: Sendable {
     /// Ends the result with an error.
     func fail(_ error: DqliteError) {
         let waiter = self.state.withLock { state -> CheckedContinuation<Outcome, Never>? in
-            guard !state.isAbandoned, state.end == nil else { return nil }
+            guard state.end == nil else { return nil }
             state.end = .failure(error)
             defer { state.waiter = nil }
             return state.waiter
         }
+        self.reportEnd()
         waiter?.resume(returning: .failure(error))
+    }
+
+    private func reportEnd() {
+        let (end, onOver) = self.state.withLock { ($0.end, $0.end == nil ? nil : $0.onOver.take()) }
+        if case .failure(let error) = end { onOver?(error) } else { onOver?(nil) }
     }
 
     // MARK: In the reading task
@@ -116,7 +126,8 @@ final class ResponseStream: Sendable {
         guard let body = try? await NIOThreadPool.singleton.runIfActive({ spooled.file.read(spooled.range) }) else {
             self.cancel()
             throw DqliteError(
-                .cancelled, reason: Task.isCancelled ? nil : "cannot read the temporary file of the rows")
+                .cancelled, outcome: self.state.withLock { self.cancellation($0).outcome },
+                reason: Task.isCancelled ? nil : "cannot read the temporary file of the rows")
         }
         return [ResultPart(body: body, wireSize: spooled.wireSize)]
     }
@@ -149,8 +160,17 @@ final class ResponseStream: Sendable {
         if isBuffering { self.receiveMore() }
     }
 
-    /// Whether more parts may arrive.
-    var isRunning: Bool { self.state.withLock { $0.end == nil && !$0.isAbandoned } }
+    /// Whether all parts have arrived.
+    var hasSucceeded: Bool { self.state.withLock { if case .success = $0.end { true } else { false } } }
+
+    /// Calls `body` once no more parts will arrive, with the error of the request even if the program never reads it.
+    func whenOver(_ body: @escaping @Sendable (DqliteError?) -> Void) {
+        self.state.withLock { $0.onOver = body }
+        self.reportEnd()
+    }
+
+    /// Makes ``cancel()`` drop the remaining parts as they arrive, instead of stopping the request.
+    func runToEnd() { self.state.withLock { $0.runsToEnd = true } }
 
     /// Receives the result even if the program does not read it, up to the limits of ``PartQueue``.
     func buffer() {
@@ -159,22 +179,25 @@ final class ResponseStream: Sendable {
         self.receiveMore()
     }
 
-    /// Discards the rest of the result, and cancels the request if it is still running. Returns `true` if it was
-    /// running.
-    @discardableResult
-    func cancel() -> Bool {
-        let (waiter, error, wasRunning) = self.state.withLock {
+    /// Discards the rest of the result, and stops the request unless it has to run to its end.
+    func cancel() {
+        let (waiter, error, stops) = self.state.withLock {
             state -> (CheckedContinuation<Outcome, Never>?, DqliteError, Bool) in
-            defer {
-                state.isAbandoned = true
-                state.parts = PartQueue()
-                state.waiter = nil
-            }
-            return (state.waiter, self.cancellation(state), !state.isAbandoned && state.end == nil)
+            let stops: Bool = state.end == nil && !state.runsToEnd
+            if stops { state.end = .success(()) }
+            (state.isAbandoned, state.parts) = (true, PartQueue())
+            return (state.waiter.take(), self.cancellation(state), stops)
         }
+        if stops { self.link.cancel(self.id) } else { self.buffer() }
         waiter?.resume(returning: .failure(error))
-        if wasRunning { self.link.cancel(self.id) }
-        return wasRunning
+        // A cancellation handler holds a lock of its task, so it must not resume other tasks.
+        if stops, self.state.withLock({ $0.onOver != nil }) { self.link.eventLoop.execute { self.reportEnd() } }
+    }
+
+    /// Discards the rest of the result, and stops the request.
+    func stop() {
+        self.state.withLock { $0.runsToEnd = false }
+        self.cancel()
     }
 
     /// Closes the connection, because the result violates the protocol.

@@ -9,6 +9,8 @@ struct Attempts: Sendable {
     var run: WorkerRun?
     /// The error of the previous attempt if the node was busy.
     var wasBusy: DqliteError?
+    /// Whether the node has rolled back the transaction of the previous attempt.
+    var wasRolledBack: Bool = false
 
     /// Waits for the next attempt. Returns `false` instead if the call must not be retried, or has no time left.
     ///

@@ -40,7 +40,7 @@ final class CallLimits: Sendable {
 
         init(limit: Int, eventLoop: any EventLoop) {
             self.reads = Turns(limit: limit, eventLoop: eventLoop)
-            self.writes = Turns(limit: limit, eventLoop: eventLoop, timeout: .writeLockIsHeld)
+            self.writes = Turns(limit: limit, isHeldByClosures: true, eventLoop: eventLoop, timeout: .writeLockIsHeld)
         }
 
         var isIdle: Bool { self.reads.isIdle && self.writes.isIdle && self.sessions.isIdle }
@@ -57,7 +57,7 @@ final class CallLimits: Sendable {
     static let maximumRequests = 64
     /// The number of sessions on a socket. Together with the reserve, this is what a node allows by default.
     static let maximumSessions = 256
-    /// The number of further sessions, and that of further requests, for databases that have none.
+    /// The number of further sessions, and that of further requests, for databases that have none and nested calls.
     private static let reserve = 64
     /// The number of sessions if they do not share a socket.
     private static let maximumSeparateSessions = 16_384
@@ -75,8 +75,8 @@ final class CallLimits: Sendable {
         let requests = max(2, configuration.maximumQueuedRequests / 2)
         self.requests = Turns(limit: requests, reserve: min(Self.reserve, requests / 8), eventLoop: link.eventLoop)
         self.sessions = Turns(
-            limit: sharesSocket ? Self.maximumSessions : Self.maximumSeparateSessions, reserve: Self.reserve,
-            eventLoop: link.eventLoop)
+            limit: sharesSocket ? Self.maximumSessions : Self.maximumSeparateSessions,
+            reserve: Self.reserve - Turns.nestedTurns, isHeldByClosures: true, eventLoop: link.eventLoop)
     }
 
     /// Waits until a call may run. Release the ticket afterwards.

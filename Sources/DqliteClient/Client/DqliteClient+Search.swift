@@ -47,7 +47,7 @@ extension DqliteClient: Service {
             do throws(DqliteError) {
                 let leader = try await MemberConnection(
                     on: link, address: address, database: self.configuration.database, dialer: self.dialer)
-                leader.closeFuture.whenComplete { _ in self.board.forget(leader) }
+                leader.whenLost { self.board.forget(leader) }
                 self.logger.debug("Found the leader", metadata: ["address": "\(address)"])
                 self.dialer.floor.foundLeader(servingLocalReads: leader.servesLocalReads, applied: link.appliedIndex)
                 self.board.publish(leader)

@@ -140,61 +140,69 @@ public final class DqliteClient: DqliteQueryable {
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        if let telemetry = self.dialer.telemetry, !options.context.isMeasured {
-            return try await telemetry.measure(.query, sql: query.sql, in: self.configuration.database, file, line) {
-                () async throws(DqliteError) in
-                try await self.query(query, options: options.measured, file: file, line: line)
+        try await self.call(.query, sql: query.sql, writes: !query.onlyReads, options, file, line) {
+            options async throws(DqliteError) -> DqliteRowSequence in
+            let consistency = options.readConsistency ?? self.readConsistency
+            if !options.includesDeclaredTypes, let result = self.read(query, options, consistency) {
+                await self.yieldIfNeeded()
+                return result
             }
+            var options = options
+            options.readConsistency = consistency
+            if self.mayReadOnAnyNode(consistency) { return try await self.queryAnyNode(query, options, file, line) }
+            return try await self.queryLeader(query, options, file, line)
         }
-        let consistency = options.readConsistency ?? self.readConsistency
-        if !options.includesDeclaredTypes, let result = self.read(query, options, consistency) {
-            await self.yieldIfNeeded()
-            return result
-        }
-        var options = options
-        options.readConsistency = consistency
-        guard self.mayReadOnAnyNode(consistency) else { return try await self.queryLeader(query, options, file, line) }
-        return try await self.queryAnyNode(query, options, file, line)
     }
 
     func queryLeader(
         _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        if !options.context.isProtected, let run = WorkerRun.current(for: self), !query.onlyReads {
-            return try await run.protect { () async throws(DqliteError) -> DqliteRowSequence in
-                try await self.queryLeader(query, run.patient(options), file, line)
-            }
-        }
         var options = options
         // A follower can apply an entry before the leader does.
         if self.readers.isUsed {
             options.context.minimumIndex = max(
                 options.context.minimumIndex, self.dialer.floor.minimumIndex(isLocal: false))
         }
-        return try await self.attempt(query, options, file, line) {
-            (lease, options, deadline) async throws(DqliteError) in
-            try await lease.connection.query(
-                query, options: options, in: nil, lease: lease, deadline: deadline, file: file, line: line)
+        return try await self.protect(options) { [options] () async throws(DqliteError) in
+            try await self.attempt(query, options, file, line) { (lease, options, deadline) async throws(DqliteError) in
+                try await lease.connection.query(
+                    query, options: options, in: nil, lease: lease, deadline: deadline, file: file, line: line)
+            }
         }
     }
 
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        if !options.context.isProtected, let run = WorkerRun.current(for: self) {
-            let result = try await run.protect { () async throws(DqliteError) -> DqliteExecuteResult in
-                try await self.execute(query, options: run.patient(options), file: file, line: line)
-            }
-            try await run.stopIfRowIsDone(by: query, file, line)
-            return result
-        }
-        if let telemetry = self.dialer.telemetry, !options.context.isMeasured {
-            return try await telemetry.measure(.execute, sql: query.sql, in: self.configuration.database, file, line) {
-                () async throws(DqliteError) in
-                try await self.execute(query, options: options.measured, file: file, line: line)
+        let run: WorkerRun? = WorkerRun.current(for: self)
+        let result = try await self.call(.execute, sql: query.sql, writes: true, options, file, line) {
+            options async throws(DqliteError) in
+            try await self.protect(options) { () async throws(DqliteError) in
+                try await self.attempt(query, options, file, line, send: self.executing(query, file, line))
             }
         }
-        return try await self.attempt(query, options, file, line, send: self.executing(query, file, line))
+        try await run?.stopIfRowIsDone(by: query, file, line)
+        return result
+    }
+
+    /// Begins a call of the program: opens its span, and gives `body` the options that hold for all its parts.
+    @inline(__always)
+    func call<Value, Failure: Error>(
+        _ operation: Telemetry.Operation, sql: String?, writes: @autoclosure () -> Bool, _ options: DqliteCallOptions,
+        _ file: String, _ line: Int, _ body: (DqliteCallOptions) async throws(Failure) -> Value
+    ) async throws(Failure) -> Value {
+        var options: DqliteCallOptions = options
+        if let run = WorkerRun.current(for: self), writes() { options = run.patient(options) }
+        return try await self.dialer.telemetry.measure(
+            operation, sql: sql, in: self.configuration.database, options, file, line, body)
+    }
+
+    /// Runs a statement or a batch. If it is a write of background work, it can outlast the cancellation of its task.
+    func protect<Value: Sendable>(
+        _ options: DqliteCallOptions, _ body: @escaping @Sendable () async throws(DqliteError) -> Value
+    ) async throws(DqliteError) -> Value {
+        guard options.context.isWork, let run = WorkerRun.current(for: self) else { return try await body() }
+        return try await run.protect(body)
     }
 
     /// Returns a function that runs a statement without a session.
@@ -243,7 +251,9 @@ public final class DqliteClient: DqliteQueryable {
                 var options = options
                 if !isIdempotent { write = lease.connection.makeWrite() }
                 options.context.write = write
-                return try await send(lease, options, attempts.deadline)
+                return try await lease.leavingNoState(of: query, file, line) { () async throws(DqliteError) in
+                    try await send(lease, options, attempts.deadline)
+                }
             } recover: { (error, leader, attempts) async throws(DqliteError) -> Value? in
                 guard let write = write.take(), error.reaction(of: .exactlyOnceWrite) == .resolve else {
                     if await attempts.pause(after: error, isIdempotent: isIdempotent) { return nil }
@@ -280,7 +290,7 @@ public final class DqliteClient: DqliteQueryable {
         defer { withExtendedLifetime(session) {} }
         self.readers.writes.beginSession(in: self.configuration.database)
         defer { self.readers.writes.endSession(in: self.configuration.database) }
-        let result = await Result.of { try await body(session.connection) }
+        let result = await Turns.holding { try await body(session.connection) }
         if case .failure(let error as DqliteError) = result { self.noteLeadership(error, session.leader) }
         await session.connection.close()
         return try result.get()
@@ -298,7 +308,7 @@ public final class DqliteClient: DqliteQueryable {
             deadline: options.context.deadline ?? self.now + TimeAmount(clamping: timeout),
             eventLoop: self.board.eventLoop,
             backoff: Backoff(self.configuration.retry),
-            run: options.context.isProtected ? WorkerRun.current(for: self) : nil)
+            run: options.context.isWork ? WorkerRun.current(for: self) : nil)
     }
 
     func note(_ error: DqliteError, _ leader: MemberConnection) {

@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteSQL
 import Logging
 import NIOCore
 import Synchronization
@@ -13,6 +14,8 @@ final class MemberConnection: Sendable {
         /// The number of leases: requests in flight, results that are still being read, and open sessions.
         var users = 0
         var isRetired = false
+        /// Whether the client has closed the first connection only because of its state.
+        var hasDiscardedFirst: Bool = false
         /// The idle sessions, with the oldest one first.
         var idle: [DqliteConnection] = []
         /// All open connections, whether idle or in use.
@@ -24,6 +27,8 @@ final class MemberConnection: Sendable {
         let leader: MemberConnection
         let connection: DqliteConnection
         private let ticket: Mutex<CallLimits.Ticket>
+        /// Whether the session may have settings or TEMP objects, so that no other call may get it.
+        private let hasState: Atomic<Bool> = Atomic(false)
 
         init(leader: MemberConnection, connection: DqliteConnection, ticket: CallLimits.Ticket) {
             self.leader = leader
@@ -37,8 +42,30 @@ final class MemberConnection: Sendable {
         /// Records that the session no longer waits for the write lock.
         func endWait() { self.ticket.withLock { $0.releaseOwn() } }
 
+        /// Runs a call that has no session of its own. If it borrows one, leaves nothing there for the next call (rule
+        /// 71). In session 0, the node itself refuses statements that would.
+        func leavingNoState<Value>(
+            of query: DqliteQuery, _ file: String, _ line: Int, _ send: () async throws(DqliteError) -> Value
+        ) async throws(DqliteError) -> Value {
+            guard self.connection.sessionID != 0 else { return try await send() }
+            self.hasState.store(SQLText.mayChangeSession(query.sql), ordering: .relaxed)
+            guard SQLText.mayBegin(query.sql) else { return try await send() }
+            let result: Result<Value, DqliteError> = await Result.of(send)
+            // Only the node knows whether a transaction is still open. ROLLBACK has this error if none is.
+            let failure: DqliteError? = await self.connection.rollBack(file: file, line: line)
+            guard case .success = result, failure?.server?.extendedResultCode != FailureCode.error else {
+                return try result.get()
+            }
+            if let failure { throw failure.with(outcome: .unknown) }
+            throw DqliteError(
+                .invalidQuery, outcome: SQLText.hasSeveralStatements(query.sql) ? .unknown : .notCommitted,
+                reason: "the call has left a transaction open, which is now rolled back; end it in the same call, or "
+                    + "use write or withConnection")
+        }
+
         deinit {
             self.endTurn()
+            if self.hasState.load(ordering: .relaxed) { self.leader.discard(self.connection) }
             self.leader.release(self.connection)
         }
     }
@@ -68,8 +95,10 @@ final class MemberConnection: Sendable {
         self.note(link)
     }
 
-    /// A future that completes when the first connection closes.
-    var closeFuture: EventLoopFuture<Void> { self.first.link.closeFuture }
+    /// Calls `body` if the first connection is lost.
+    func whenLost(_ body: @escaping @Sendable () -> Void) {
+        self.first.link.closeFuture.whenComplete { _ in if !self.state.withLock({ $0.hasDiscardedFirst }) { body() } }
+    }
 
     /// Whether the node supports exactly-once writes, and is in another process.
     var hasExactlyOnceSocket: Bool { self.first.opened.exactlyOnceSession != 0 && !self.first.link.isLocal }
@@ -153,6 +182,11 @@ final class MemberConnection: Sendable {
 
     private static var retired: DqliteError {
         DqliteError(.connectionClosed, reason: "the client closed its connections to the leader")
+    }
+
+    private func discard(_ connection: DqliteConnection) {
+        if connection === self.first { self.state.withLock { $0.hasDiscardedFirst = true } }
+        connection.drop()
     }
 
     private func release(_ connection: DqliteConnection) {

@@ -17,11 +17,18 @@ final class Turns: Sendable {
         let completion: Completion<Void>
         let deadline: NIODeadline
         let share: Share?
+        let depth: Int
         let place: Backlog.Place
     }
 
+    private struct Usage {
+        var turns: Int = 0
+        /// The number of shares that have a turn.
+        var shares: Int = 0
+    }
+
     private struct State {
-        var taken = 0
+        var taken: Usage = Usage()
         var waiting = CircularBuffer<Waiter>()
         var backlog: Backlog
         /// When the timer that all waiting calls share fires, or `nil` if it is not running.
@@ -29,7 +36,24 @@ final class Turns: Sendable {
         var closeReason: DqliteError?
     }
 
+    /// The number of further turns for calls within closures: two for each level, up to the eighth.
+    static let nestedTurns: Int = 16
+    /// The number of levels of closures around the current task that hold turns.
+    @TaskLocal private static var depth: Int = 0
+
+    /// Runs a closure of the program that holds a turn. Its own calls can have turns that calls of lower levels cannot
+    /// take, because they would otherwise wait for their own callers (rule 71).
+    ///
+    /// - Parameter writeLock: Whether the closure holds a write lock too. That counts as another level, because the
+    ///   calls in other closures may wait for the lock.
+    static func holding<Value>(
+        writeLock: Bool = false, _ body: () async throws -> Value
+    ) async -> Result<Value, any Error> {
+        await Self.$depth.withValue(Self.depth + (writeLock ? 2 : 1)) { await Result.of { try await body() } }
+    }
+
     private let limit: Int
+    private let isHeldByClosures: Bool
     private let reserve: Int
     private let eventLoop: any EventLoop
     private let timeout: DqliteError
@@ -37,9 +61,13 @@ final class Turns: Sendable {
 
     /// - Parameters:
     ///   - reserve: The number of further turns for shares that have none, so that other shares cannot keep them out.
+    ///   - isHeldByClosures: Whether to add the ``nestedTurns``.
     ///   - timeout: The error of a call that gets no turn in time.
-    init(limit: Int, reserve: Int = 0, eventLoop: any EventLoop, timeout: DqliteError = Turns.defaultTimeout) {
-        self.timeout = timeout
+    init(
+        limit: Int, reserve: Int = 0, isHeldByClosures: Bool = false, eventLoop: any EventLoop,
+        timeout: DqliteError = Turns.defaultTimeout
+    ) {
+        (self.timeout, self.isHeldByClosures) = (timeout, isHeldByClosures)
         (self.limit, self.reserve) = (limit, reserve)
         self.eventLoop = eventLoop
         self.state = Mutex(State(backlog: Backlog(width: limit)))
@@ -49,18 +77,20 @@ final class Turns: Sendable {
         .deadlineExceeded, reason: "the call waited for its turn behind other calls")
 
     /// Whether no call has a turn.
-    var isIdle: Bool { self.state.withLock { $0.taken == 0 } }
+    var isIdle: Bool { self.state.withLock { $0.taken.turns == 0 } }
 
     /// Waits for a turn. Unless this throws, call ``release(_:)`` afterwards, with the same share.
     func take(for share: Share? = nil, until deadline: NIODeadline) async throws(DqliteError) {
+        let depth: Int = self.isHeldByClosures ? Self.depth : 0
         let waiter = try self.state.withLock { state throws(DqliteError) -> Completion<Void>? in
             if let reason = state.closeReason { throw reason }
-            if self.grant(to: share, &state.taken) { return nil }
+            if self.grant(to: share, at: depth, &state.taken) { return nil }
             // A task that is canceled while it gets its turn passes it on.
             let completion = Completion<Void>(onLate: { self.release(share) })
             let now = self.eventLoop.now.seconds
             let place = state.backlog.place(at: now, timeout: deadline.seconds - now)
-            state.waiting.append(Waiter(completion: completion, deadline: deadline, share: share, place: place))
+            state.waiting.append(
+                Waiter(completion: completion, deadline: deadline, share: share, depth: depth, place: place))
             self.setTimer(at: deadline, &state)
             return completion
         }
@@ -68,22 +98,29 @@ final class Turns: Sendable {
     }
 
     /// Takes a turn and returns `true` if one is free for the share.
-    private func grant(to share: Share?, _ taken: inout Int) -> Bool {
-        guard taken < self.limit || taken < self.limit + self.reserve && share?.isIdle == true else { return false }
-        taken += 1
-        share?.taken.wrappingAdd(1, ordering: .relaxed)
+    private func grant(to share: Share?, at depth: Int, _ taken: inout Usage) -> Bool {
+        var limit: Int = self.limit + min(2 * depth, Self.nestedTurns)
+        if share?.isIdle == true {
+            limit += self.reserve
+        } else if depth > 0 {
+            // Each share can have one turn of the reserve. Most of the rest remains for those that have none.
+            limit += min(self.reserve, taken.shares + self.reserve / 3)
+        }
+        guard taken.turns < limit else { return false }
+        taken.turns += 1
+        if share?.taken.wrappingAdd(1, ordering: .relaxed).oldValue == 0 { taken.shares += 1 }
         return true
     }
 
     func release(_ share: Share? = nil) {
         var refused: [Completion<Void>] = []
         let next = self.state.withLock { state -> Completion<Void>? in
-            state.taken -= 1
-            share?.taken.wrappingSubtract(1, ordering: .relaxed)
+            state.taken.turns -= 1
+            if share?.taken.wrappingSubtract(1, ordering: .relaxed).newValue == 0 { state.taken.shares -= 1 }
             while state.waiting.first?.completion.isOver == true { state.waiting.removeFirst() }
             // A loop over `indices` would keep a second reference to the queue, so that the removal would copy it.
             var taken = state.taken
-            let index = state.waiting.firstIndex { self.grant(to: $0.share, &taken) }
+            let index = state.waiting.firstIndex { self.grant(to: $0.share, at: $0.depth, &taken) }
             state.taken = taken
             guard let next = index.map({ state.waiting.remove(at: $0) }) else { return nil }
             let now = self.eventLoop.now.seconds

@@ -124,16 +124,19 @@ struct CallContext: Hashable, Sendable {
     var write: ExactlyOnceWrite?
     /// Whether the request begins a transaction for which the client sends heartbeats.
     var beginsTransaction = false
-    /// The deadline of BEGIN if the session exists only for this transaction of a client. Otherwise, `nil`.
-    var beginDeadline: NIODeadline?
-    /// Whether the closure of a transaction begins without waiting for BEGIN, because it can run again.
-    var overlapsBegin = false
-    /// Whether the call begins a transaction that cannot write.
-    var isReadOnly = false
-    /// Whether that transaction has the read consistency of a query, instead of always running on the leader.
-    var followsReadConsistency = false
-    /// Whether the write already has the protection of its ``WorkerRun``.
-    var isProtected = false
+    /// The kind of a transaction. It travels here, because a program's own ``DqliteQueryable`` forwards the options.
+    var kind: TransactionKind = .write
+    /// Whether the call is a write of a ``WorkerRun``.
+    var isWork: Bool = false
     /// Whether the call already has a span and counts in the metrics.
     var isMeasured = false
+}
+
+/// What the closure of a transaction may do, and where.
+enum TransactionKind: Hashable, Sendable {
+    case write
+    /// It only reads, and runs on the leader.
+    case readOnly
+    /// It only reads, and runs where a query would.
+    case read
 }

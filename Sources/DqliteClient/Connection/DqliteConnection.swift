@@ -251,147 +251,82 @@ public final class DqliteConnection: DqliteQueryable {
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        try await self.query(query, options: options, in: self.transactionSlot.current, file: file, line: line)
+        try await self.query(query, options: options, in: self.transaction, file: file, line: line)
     }
 
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        try await self.execute(query, options: options, in: self.transactionSlot.current, file: file, line: line)
+        try await self.execute(query, options: options, in: self.transaction, file: file, line: line)
+    }
+
+    /// The open transaction, to which all statements on the connection belong.
+    var transaction: DqliteTransaction? {
+        self.transactionSlot.current.map { DqliteTransaction(connection: self, state: $0) }
     }
 
     func query(
-        _ query: DqliteQuery, options: DqliteCallOptions, in transaction: TransactionState?,
+        _ query: DqliteQuery, options: DqliteCallOptions, in transaction: DqliteTransaction?,
         lease: MemberConnection.Lease? = nil, deadline: NIODeadline? = nil, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        do throws(DqliteError) {
+        try await self.run(.query, query, in: transaction, options, file, line) { requester async throws(DqliteError) in
             try self.checkOpen()
-            return try await self.run(.query, query, in: transaction, options, file, line) {
-                () async throws(DqliteError) in
-                let (sql, parameters) = try query.protocolForm(options, self.configuration)
-                let message = QuerySQLRequest(
-                    databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
-                return try await self.requester(inTransaction: transaction != nil).rows(
-                    message, options: options, deadline: deadline,
-                    origin: RowOrigin(
-                        sql: query.sql, isReadOnly: query.isReadOnly, transaction: transaction, lease: lease,
-                        isStateless: self.sessionID == 0, file: file, line: line))
-            }
-        } catch {
-            throw error.at(file: file, line: line, sql: query.sql)
+            let (sql, parameters) = try query.protocolForm(options, self.configuration)
+            let message = QuerySQLRequest(databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
+            return try await requester.rows(
+                message, options: options, deadline: deadline,
+                origin: RowOrigin(
+                    sql: query.sql, isReadOnly: query.isReadOnly, transaction: transaction?.state, lease: lease,
+                    isStateless: self.sessionID == 0, file: file, line: line))
         }
     }
 
     func execute(
-        _ query: DqliteQuery, options: DqliteCallOptions, in transaction: TransactionState?, file: String, line: Int
+        _ query: DqliteQuery, options: DqliteCallOptions, in transaction: DqliteTransaction?, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        do throws(DqliteError) {
-            let response = try await self.run(.execute, query, in: transaction, options, file, line) {
-                () async throws(DqliteError) in
-                try await self.send(
-                    query, options: options, inTransaction: transaction != nil, file: file, line: line)
-            }
-            return DqliteExecuteResult(response)
-        } catch {
-            throw error.at(file: file, line: line, sql: query.sql)
+        let response = try await self.run(.execute, query, in: transaction, options, file, line) {
+            requester async throws(DqliteError) in try await self.send(query, with: requester, options: options)
         }
+        return DqliteExecuteResult(response)
     }
 
-    /// Runs `body`, which sends a statement, as part of the transaction if there is one.
+    /// Calls `send`, which sends a request, as part of the transaction if there is one.
+    ///
+    /// - Parameter operation: The name of the span, or `nil` if the request runs no statement of the program.
     func run<Value: StatementResult>(
-        _ operation: Telemetry.Operation, _ query: DqliteQuery, in transaction: TransactionState?,
-        _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: () async throws(DqliteError) -> Value
+        _ operation: Telemetry.Operation?, _ query: DqliteQuery, in transaction: DqliteTransaction?,
+        as role: DqliteTransaction.Role = [], _ options: DqliteCallOptions, _ file: String, _ line: Int,
+        _ send: (Requester) async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {
-        if let telemetry = self.link.telemetry, !options.context.isMeasured {
-            return try await telemetry.measure(operation, sql: query.sql, in: self.database, file, line) {
-                () async throws(DqliteError) in
-                try await self.run(operation, query, in: transaction, options.measured, file, line, body)
+        try await self.link.telemetry.measure(operation, sql: query.sql, in: self.database, options, file, line) {
+            options async throws(DqliteError) -> Value in
+            let ticket = transaction == nil && operation != nil ? self.expectTransaction(in: query.sql) : nil
+            do throws(DqliteError) {
+                if let transaction { return try await transaction.run(query, as: role, options, send) }
+                let value = try await send(self.requester)
+                if let ticket { self.endStatement(ticket, value.end) }
+                return value
+            } catch {
+                if let ticket { self.endStatement(ticket, error.end) }
+                throw error.at(file: file, line: line, sql: error.sql ?? query.sql)
             }
-        }
-        try transaction?.begin(query)
-        let ticket = transaction == nil ? self.expectTransaction(in: query.sql) : nil
-        do throws(DqliteError) {
-            let value = try await body()
-            transaction?.ended(query, value.end)
-            if let ticket { self.endStatement(ticket, value.end) }
-            return value
-        } catch {
-            transaction?.ended(query, error.end, error)
-            if let ticket { self.endStatement(ticket, error.end) }
-            throw error.within(transaction)
         }
     }
 
     /// Sends a statement without checking whether a transaction is open.
     func send(
-        _ query: DqliteQuery, options: DqliteCallOptions, inTransaction: Bool = false,
-        ignoringCancellation: Bool = false, file: String, line: Int
+        _ query: DqliteQuery, with requester: Requester, options: DqliteCallOptions = .defaults,
+        ignoringCancellation: Bool = false
     ) async throws(DqliteError) -> ResultResponse {
-        do throws(DqliteError) {
-            try self.checkOpen()
-            let (sql, parameters) = try query.protocolForm(options, self.configuration)
-            let message = ExecSQLRequest(
-                databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
-            return try await self.requester(inTransaction: inTransaction).call(
-                message, options: options, sql: query.sql, ignoringCancellation: ignoringCancellation)
-        } catch {
-            throw error.at(file: file, line: line, sql: query.sql)
-        }
+        try await requester.call(
+            self.request(for: query, options), options: options, sql: query.sql,
+            ignoringCancellation: ignoringCancellation)
     }
 
-    /// Runs several statements of a transaction in order. With the protobuf encoding, sends all of them before waiting
-    /// for the first response.
-    func executeBatch(
-        _ queries: ArraySlice<DqliteQuery>, options: DqliteCallOptions, in transaction: TransactionState, file: String,
-        line: Int
-    ) async throws(DqliteError) -> [DqliteExecuteResult] {
-        if let telemetry = self.link.telemetry, !options.context.isMeasured {
-            return try await telemetry.measure(.execute, sql: queries.first?.sql, in: self.database, file, line) {
-                () async throws(DqliteError) in
-                try await self.executeBatch(queries, options: options.measured, in: transaction, file: file, line: line)
-            }
-        }
-        guard self.link.encoding == .protobuf else {
-            var results: [DqliteExecuteResult] = []
-            for query in queries {
-                results.append(
-                    try await self.execute(query, options: options, in: transaction, file: file, line: line))
-            }
-            return results
-        }
-        var pending: [(query: DqliteQuery, response: Requester.Pending<ExecSQLRequest>)] = []
-        var results: [DqliteExecuteResult] = []
-        var failure: DqliteError?
-        do throws(DqliteError) {
-            for query in queries {
-                try self.checkOpen()
-                let (sql, parameters) = try query.protocolForm(options, self.configuration)
-                let message = ExecSQLRequest(
-                    databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
-                try transaction.begin(query)
-                do throws(DqliteError) {
-                    let requester = self.requester(inTransaction: true)
-                    pending.append((query, try requester.send(message, options: options, sql: query.sql)))
-                } catch {
-                    transaction.ended(query, nil)
-                    throw error
-                }
-            }
-        } catch {
-            failure = error.within(transaction).at(file: file, line: line)
-        }
-        for (query, response) in pending {
-            do throws(DqliteError) {
-                let result = try await response.value(ignoringCancellation: false)
-                results.append(DqliteExecuteResult(result))
-                transaction.ended(query, result.end)
-            } catch {
-                transaction.ended(query, error.end, error)
-                failure = failure ?? error.within(transaction).at(file: file, line: line, sql: query.sql)
-            }
-        }
-        if let failure { throw failure }
-        return results
+    func request(for query: DqliteQuery, _ options: DqliteCallOptions) throws(DqliteError) -> ExecSQLRequest {
+        try self.checkOpen()
+        let (sql, parameters) = try query.protocolForm(options, self.configuration)
+        return ExecSQLRequest(databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
     }
 
     // MARK: Requests
@@ -404,7 +339,6 @@ public final class DqliteConnection: DqliteQueryable {
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
             inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
             mayBeInTransaction: self.sessionID != 0 && self.ownHeartbeats.withLock { $0.isOn },
-            acceptsEarlyResponses: inTransaction && self.transactionSlot.current?.sharesCommits == true,
             database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.has(.localReads),
             knowsResolve: self.opened.has(.resolve))
     }
@@ -426,6 +360,8 @@ protocol StatementResult {
 
 extension ResultResponse: StatementResult {}
 extension DqliteRowSequence: StatementResult {}
+extension EmptyResponse: StatementResult { var end: StatementEnd? { nil } }
+extension StatementResponse: StatementResult { var end: StatementEnd? { nil } }
 /// A batch cannot begin or commit a transaction of its session.
 extension [DqliteRow]: StatementResult { var end: StatementEnd? { nil } }
 

@@ -14,13 +14,13 @@ public final class DqlitePreparedStatement: Sendable {
     public let parameterCount: Int
     /// The transaction in which the statement was prepared. If this is `nil`, the statement runs in the connection's
     /// open transaction, if any.
-    private let transaction: TransactionState?
+    private let transaction: DqliteTransaction?
     /// The number of the statement in its session. The node reuses the numbers of closed statements.
     let statementID: UInt32
     private let isClosed = Atomic(false)
 
     init(
-        connection: DqliteConnection, sql: String, transaction: TransactionState?, response: StatementResponse
+        connection: DqliteConnection, sql: String, transaction: DqliteTransaction?, response: StatementResponse
     ) {
         self.connection = connection
         self.transaction = transaction
@@ -54,17 +54,17 @@ public final class DqlitePreparedStatement: Sendable {
             let parameters = try self.check(bindings)
             let message = QueryRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
-            let transaction = self.transaction ?? self.connection.transactionSlot.current
+            let transaction = self.transaction ?? self.connection.transaction
             if let query = try self.unprepared(bindings, options) {
                 return try await self.connection.query(query, options: options, in: transaction, file: file, line: line)
             }
             return try await self.connection.run(
                 .query, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
             ) {
-                () async throws(DqliteError) in
-                try await self.connection.requester(inTransaction: transaction != nil).rows(
+                requester async throws(DqliteError) in
+                try await requester.rows(
                     message, options: options,
-                    origin: RowOrigin(sql: self.sql, transaction: transaction, file: file, line: line))
+                    origin: RowOrigin(sql: self.sql, transaction: transaction?.state, file: file, line: line))
             }
         } catch {
             throw error.at(file: file, line: line, sql: self.sql)
@@ -98,7 +98,7 @@ public final class DqlitePreparedStatement: Sendable {
             let parameters = try self.check(bindings)
             let message = ExecRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
-            let transaction = self.transaction ?? self.connection.transactionSlot.current
+            let transaction = self.transaction ?? self.connection.transaction
             if let query = try self.unprepared(bindings, options) {
                 return try await self.connection.execute(
                     query, options: options, in: transaction, file: file, line: line)
@@ -106,8 +106,8 @@ public final class DqlitePreparedStatement: Sendable {
             let response = try await self.connection.run(
                 .execute, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
             ) {
-                () async throws(DqliteError) in
-                try await self.connection.requester(inTransaction: transaction != nil).call(message, options: options)
+                requester async throws(DqliteError) in
+                try await requester.call(message, options: options)
             }
             return DqliteExecuteResult(response)
         } catch {
@@ -123,9 +123,14 @@ public final class DqlitePreparedStatement: Sendable {
         guard !self.isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         do throws(DqliteError) {
             try self.connection.checkOpen()
-            _ = try await self.connection.requester.call(
-                FinalizeRequest(databaseID: self.connection.databaseID, statementID: self.statementID),
-                ignoringCancellation: true)
+            let query: DqliteQuery = DqliteQuery(unsafeSQL: self.sql, isReadOnly: true)
+            let transaction: DqliteTransaction? = self.transaction ?? self.connection.transaction
+            _ = try await self.connection.run(nil, query, in: transaction, as: .cleanup, .defaults, file, line) {
+                requester async throws(DqliteError) in
+                try await requester.forSession.call(
+                    FinalizeRequest(databaseID: self.connection.databaseID, statementID: self.statementID),
+                    ignoringCancellation: true)
+            }
         } catch {
             if error.code == .connectionClosed { return }
             throw error.at(file: file, line: line, sql: self.sql)
@@ -137,6 +142,8 @@ public final class DqlitePreparedStatement: Sendable {
         -> DqliteQuery?
     {
         let query = DqliteQuery(unsafeSQL: self.sql, bindings: bindings)
+        // A held snapshot runs only requests that contain their SQL.
+        if self.connection.transactionSlot.current?.snapshot != nil { return query }
         return try query.withRightComparisons(options, self.connection.configuration) == nil ? nil : query
     }
 
@@ -172,13 +179,15 @@ extension DqliteConnection {
     }
 
     fileprivate func prepare(
-        _ sql: String, options: DqliteCallOptions, in transaction: TransactionState?, file: String, line: Int
+        _ sql: String, options: DqliteCallOptions, in transaction: DqliteTransaction?, file: String, line: Int
     ) async throws(DqliteError) -> DqlitePreparedStatement {
-        do throws(DqliteError) {
+        let query: DqliteQuery = DqliteQuery(unsafeSQL: sql, isReadOnly: true)
+        let response = try await self.run(nil, query, in: transaction ?? self.transaction, options, file, line) {
+            requester async throws(DqliteError) -> StatementResponse in
             try self.checkOpen()
-            let requester = self.requester
+            let requester = requester.forSession
             let databaseID = self.databaseID
-            let response = try await requester.call(
+            return try await requester.call(
                 PrepareRequest(databaseID: UInt64(databaseID), sql: sql),
                 // With later revisions, the node accepts SQL with several statements, but prepares only the first one.
                 revision: 0, options: options,
@@ -186,10 +195,8 @@ extension DqliteConnection {
                 onLate: { statement in
                     requester.post(FinalizeRequest(databaseID: databaseID, statementID: statement.statementID))
                 })
-            return DqlitePreparedStatement(connection: self, sql: sql, transaction: transaction, response: response)
-        } catch {
-            throw error.at(file: file, line: line, sql: sql)
         }
+        return DqlitePreparedStatement(connection: self, sql: sql, transaction: transaction, response: response)
     }
 
     /// Prepares a statement, calls `body` with it, and closes it.
@@ -202,20 +209,14 @@ extension DqliteConnection {
     }
 
     fileprivate func withPreparedStatement<Value>(
-        _ sql: String, options: DqliteCallOptions, in transaction: TransactionState?, file: String, line: Int,
+        _ sql: String, options: DqliteCallOptions, in transaction: DqliteTransaction?, file: String, line: Int,
         _ body: (DqlitePreparedStatement) async throws -> Value
     ) async throws -> Value {
         let statement = try await self.prepare(sql, options: options, in: transaction, file: file, line: line)
-        let result: Value
-        do {
-            result = try await body(statement)
-        } catch {
-            // The error of `body` is more important than one of `close`.
-            try? await statement.close(file: file, line: line)
-            throw error
-        }
-        try await statement.close(file: file, line: line)
-        return result
+        let result: Result<Value, any Error> = await Result.of { try await body(statement) }
+        // An error would say that the writes of `body` are not committed. The statement ends with its session anyway.
+        try? await statement.close(file: file, line: line)
+        return try result.get()
     }
 }
 
@@ -231,8 +232,7 @@ extension DqliteTransaction {
                 .invalidQuery, reason: "a live query cannot use prepared statements; pass the SQL to query instead",
                 sql: sql, file: file, line: line)
         }
-        do throws(DqliteError) { try self.state.check() } catch { throw error.at(file: file, line: line, sql: sql) }
         return try await self.connection.withPreparedStatement(
-            sql, options: options, in: self.state, file: file, line: line, body)
+            sql, options: options, in: self, file: file, line: line, body)
     }
 }

@@ -31,7 +31,8 @@ extension DqliteError {
             server: server, leaderHint: DqliteAddress(failure.leaderAddress))
         if let end = failure.end { self = self.with(end: end) }
         if failure.unknownRequest { self = self.with(cause: .unknownRequest) }
-        if failure.isOverload { self = self.with(cause: .overload) }
+        // Nodes up to 0.5.0 also refuse the rest of a script.
+        if failure.isOverload, outcome == .notCommitted { self = self.with(cause: .overload) }
         if failure.failedStatement > 0 { self = self.with(failedStatement: Int(clamping: failure.failedStatement - 1)) }
     }
 
@@ -67,5 +68,12 @@ extension DqliteError {
         let message = "database is locked: other sessions were writing until the call timed out"
         return DqliteError(
             .sqlite, reason: message, server: ServerInfo(extendedResultCode: FailureCode.busy, message: message))
+    }
+
+    /// The error of a statement that a held snapshot cannot run. A read-only transaction has the same one for a write.
+    static var onlyQueries: DqliteError {
+        let message: String = "attempt to write a readonly database"
+        return DqliteError(
+            .sqlite, reason: message, server: ServerInfo(extendedResultCode: FailureCode.readOnly, message: message))
     }
 }

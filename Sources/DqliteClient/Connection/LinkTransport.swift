@@ -26,7 +26,7 @@ package protocol LinkTransport: Sendable {
 }
 
 /// How current a node's data must be for a read.
-package struct ReadFreshness {
+package struct ReadFreshness: Sendable {
     package var maximumLag: Duration
     /// An entry that the node must have applied, or zero.
     package var minimumIndex: UInt64

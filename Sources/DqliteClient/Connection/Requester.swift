@@ -17,7 +17,7 @@ protocol PendingRequest: Sendable {
 /// Encodes the requests of a session, sends them, and waits for the responses.
 struct Requester: Sendable {
     let link: ConnectionLink
-    let configuration: DqliteConnectionConfiguration
+    var configuration: DqliteConnectionConfiguration
     /// The ID of the session, or zero for no session.
     let sessionID: UInt64
     /// Whether the requests belong to an open transaction.
@@ -34,6 +34,17 @@ struct Requester: Sendable {
     var servesLocalReads = false
     /// Whether the node knows the requests that resolve writes.
     var knowsResolve = false
+    /// How current the snapshot must be if the requests belong to a `read` that holds one.
+    var snapshot: ReadFreshness?
+    /// The turns of the transaction if the request is a write that a cancellation must not interrupt at once.
+    var turnsOfWrite: TransactionTurns?
+
+    /// The same requester for a request about the session, which works even if the transaction has ended.
+    var forSession: Requester {
+        var requester: Requester = self
+        (requester.inTransaction, requester.acceptsEarlyResponses) = (false, false)
+        return requester
+    }
 
     /// Sends a request that has a single response.
     ///
@@ -63,13 +74,14 @@ struct Requester: Sendable {
         let link: ConnectionLink
         let completion: Completion<ReceivedResponse>
         let responseRevision: UInt8?
+        let turnsOfWrite: TransactionTurns?
 
         func end() async throws(DqliteError) { _ = try await self.value(ignoringCancellation: false) }
 
         /// Waits for the response. Call this once.
         func value(ignoringCancellation: Bool) async throws(DqliteError) -> Message.Response {
             let response = try await self.completion.wait(ignoringCancellation: ignoringCancellation) {
-                self.link.cancel(self.id)
+                if let turns = self.turnsOfWrite { turns.stopLater(self.id) } else { self.link.cancel(self.id) }
             }.get()
             await self.link.yieldIfNeeded()
             do throws(WireError) {
@@ -98,7 +110,8 @@ struct Requester: Sendable {
         let completion = Completion<ReceivedResponse>(mayWrite: Message.mayWrite, onLate: request.onLate)
         self.link.submit(request, reply: .response(completion))
         return Pending(
-            id: request.id, link: self.link, completion: completion, responseRevision: message.responseRevision)
+            id: request.id, link: self.link, completion: completion, responseRevision: message.responseRevision,
+            turnsOfWrite: self.turnsOfWrite)
     }
 
     /// Sends a request without waiting for the response.
@@ -169,9 +182,20 @@ struct Requester: Sendable {
             stream: stream, encoding: self.link.encoding, window: self.configuration.resultWindow,
             wantsDeclaredTypes: options.includesDeclaredTypes)
         (rows.origin, rows.wantsDigest) = (origin, options.context.wantsDigest)
-        origin.transaction?.opened(stream)
+        // Nodes up to 0.5.0 undo a write of a session if it is canceled, even after its first rows (rule 70).
+        if self.sessionID != 0, !origin.query.onlyReads { stream.runToEnd() }
         self.link.submit(request, reply: .parts(stream))
-        try await rows.begin()
+        do throws(DqliteError) {
+            try await rows.begin()
+        } catch {
+            if let turns = self.turnsOfWrite, error.code == .cancelled {
+                turns.stopLater(request.id)
+            } else {
+                stream.stop()
+            }
+            throw error
+        }
+        origin.transaction?.opened(stream, of: origin.query)
         await self.link.yieldIfNeeded()
         let columns = rows.columns ?? DqliteColumns(names: [])
         let end = rows.end
@@ -236,6 +260,13 @@ struct Requester: Sendable {
     private func encode<Message: AnyRequestWithResponse>(
         _ message: Message, id: UInt64, revision: UInt8, timeout: Duration?, options: DqliteCallOptions
     ) throws(DqliteError) -> (ByteBuffer, RequestHeader?) {
+        var options: DqliteCallOptions = options
+        if let snapshot {
+            guard !Message.mayWrite || Message.anyKind == .querySQL else { throw .onlyQueries }
+            options.readConsistency = .local(maximumLag: snapshot.maximumLag)
+            options.context.minimumIndex = snapshot.minimumIndex
+            options.context.holdsSnapshot = Message.anyKind == .querySQL
+        }
         let consistency = options.readConsistency
         var buffer = ByteBuffer()
         var header: RequestHeader?

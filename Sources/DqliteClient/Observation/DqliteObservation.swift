@@ -19,6 +19,9 @@ public struct DqliteObservation<Element>: AsyncSequence, Sendable {
     let file: String
     let line: Int
     let body: @Sendable (DqliteSnapshot) async throws -> Element
+    /// Whether each run makes the same queries, so that the node can repeat them instead. A program's closure may use
+    /// the time or any other state (rule 53).
+    package var hasFixedQueries: Bool = false
     /// Runs before the first result.
     package var prepare: @Sendable () async throws -> Void = {}
 
@@ -67,8 +70,10 @@ extension DqliteClient {
     public func observe(
         _ query: DqliteQuery, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) -> DqliteObservation<[DqliteRow]> {
-        self.observe(options: options, file: file, line: line) {
+        var observation: DqliteObservation<[DqliteRow]> = self.observe(options: options, file: file, line: line) {
             try await $0.query(query, options: options, file: file, line: line).collect()
         }
+        observation.hasFixedQueries = true
+        return observation
     }
 }

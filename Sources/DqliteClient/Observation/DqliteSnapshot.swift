@@ -128,7 +128,7 @@ public final class DqliteSnapshot: DqliteQueryable {
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        guard options.context.isReadOnly else {
+        guard options.context.kind != .write else {
             throw DqliteError(
                 .transactionInProgress,
                 reason: "a snapshot can only read; use read, or run the queries on the snapshot",
@@ -136,7 +136,7 @@ public final class DqliteSnapshot: DqliteQueryable {
         }
         return try await body(
             DqliteTransaction(
-                connection: self.session.closedCopy(), state: TransactionState(encoding: .protobuf), snapshot: self))
+                connection: self.session.closedCopy(), state: TransactionState(on: self.session.link), snapshot: self))
     }
 }
 

@@ -12,7 +12,7 @@ final class Evaluations: Sendable {
 
     init(eventLoop: any EventLoop) {
         self.turns = Turns(
-            limit: Self.limit, reserve: 64, eventLoop: eventLoop,
+            limit: Self.limit, reserve: 64, isHeldByClosures: true, eventLoop: eventLoop,
             timeout: DqliteError(
                 .deadlineExceeded, reason: "the live query waited for its turn behind the closures of others"))
     }

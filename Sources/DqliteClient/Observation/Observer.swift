@@ -4,7 +4,7 @@ import NIOCore
 /// Runs a live query in a session on one member, and moves to another session when that one fails.
 ///
 /// Between two results, the session has a request that the node answers when a commit changes the pages that were read.
-/// After a run without a new result, the node runs the reads itself, and answers only when their rows have changed.
+/// After a run without a new result, the node runs a fixed query itself, and answers only when its rows have changed.
 final class Observer<Value> {
     /// An error that is no fault of the closure.
     private struct Interruption: Error {
@@ -137,10 +137,11 @@ final class Observer<Value> {
         var options = DqliteCallOptions(
             timeout: self.observation.options.timeout, readConsistency: isNew ? .local(maximumLag: .zero) : .local)
         options.context.minimumIndex = self.client.dialer.floor.minimumIndex(isLocal: session.link.isLocal)
-        (options.context.wantsDigest, options.sendsSQLUnchanged) = (true, self.observation.options.sendsSQLUnchanged)
+        options.context.wantsDigest = self.observation.hasFixedQueries
+        options.sendsSQLUnchanged = self.observation.options.sendsSQLUnchanged
         let snapshot = DqliteSnapshot(on: session, options: options) { [client] in client.awaitsDefinition($0) }
         let start = self.client.now
-        let result = await Result.of { try await self.observation.body(snapshot) }
+        let result = await Turns.holding { try await self.observation.body(snapshot) }
         let summary = snapshot.end()
         try Task.checkCancellation()
         if let reason = summary.interruption {

@@ -39,45 +39,63 @@ extension DqliteClient {
     ) async throws(DqliteError) -> DqliteRowSequence {
         var onLeader = options
         onLeader.readConsistency = .linearizable
-        guard query.onlyReads else { return try await self.queryLeader(query, onLeader, file, line) }
-        var hasFailed = false
-        do throws(DqliteError) {
-            let deadline = try self.begin(options, onlyReads: true).deadline
-            do throws(DqliteError) {
-                if let rows = try await self.queryMember(query, options, until: deadline, file, line) { return rows }
-            } catch {
-                guard error.reaction(of: .readOnMember) != .fail else { throw error }
-                hasFailed = true
-            }
-            onLeader.context.deadline = deadline
-        } catch {
-            throw error.at(file: file, line: line, sql: query.sql)
+        guard query.onlyReads, let consistency = options.readConsistency else {
+            return try await self.queryLeader(query, onLeader, file, line)
         }
-        onLeader.context.minimumIndex = options.readConsistency?.tokenIndex ?? 0
-        let rows = try await self.queryLeader(query, onLeader, file, line)
-        // Without a leader, the member may still be able to run reads that accept older data.
-        if hasFailed { self.readers.pause() }
-        return rows
-    }
-
-    /// Returns `nil` if there is no member to ask.
-    private func queryMember(
-        _ query: DqliteQuery, _ options: DqliteCallOptions, until deadline: NIODeadline, _ file: String, _ line: Int
-    ) async throws(DqliteError) -> DqliteRowSequence? {
-        guard let consistency = options.readConsistency, let member = try await self.readers.connection(until: deadline)
-        else { return nil }
-        do throws(DqliteError) {
-            let lease = try await member.lease(for: .read, in: self.configuration.database, until: deadline)
-            defer { lease.endTurn() }
-            let isLocal = lease.connection.link.isLocal
-            guard let freshness = self.dialer.floor.freshness(for: consistency, isLocal: isLocal) else { return nil }
+        return try await self.nearFirst(.read, consistency, onLeader, file, line) {
+            (lease, freshness, deadline) async throws(DqliteError) -> DqliteRowSequence? in
             var options = options
             options.context.minimumIndex = freshness.minimumIndex
             return try await lease.connection.query(
                 query, options: options, in: nil, lease: lease, deadline: deadline, file: file, line: line)
+        } then: { (rows, onLeader) async throws(DqliteError) -> DqliteRowSequence in
+            if let rows { return rows }
+            return try await self.queryLeader(query, onLeader, file, line)
+        }.get()
+    }
+
+    /// Tries a call once on the member for local reads, and then finishes it, on the leader if necessary.
+    ///
+    /// - Parameters:
+    ///   - near: Uses the member, or returns `nil` if it cannot.
+    ///   - finish: Gets that result, or `nil` if there is no member or it has failed, and the options for the leader.
+    func nearFirst<Near, Value, Failure>(
+        _ use: CallLimits.Use, _ consistency: DqliteCallOptions.ReadConsistency, _ options: DqliteCallOptions,
+        _ file: String, _ line: Int,
+        near: (MemberConnection.Lease, ReadFreshness, NIODeadline) async throws(DqliteError) -> Near?,
+        then finish: (Near?, DqliteCallOptions) async throws(Failure) -> Value
+    ) async throws(DqliteError) -> Result<Value, Failure> {
+        var (onLeader, hasFailed) = (options, false)
+        var member: MemberConnection?
+        var result: Near?
+        do throws(DqliteError) {
+            let deadline: NIODeadline = try self.begin(options, onlyReads: use != .deferredSession).deadline
+            onLeader.context.deadline = deadline
+            member = try await self.readers.connection(until: deadline)
+            if let lease = try await member?.lease(for: use, in: self.configuration.database, until: deadline) {
+                defer {
+                    if use != .read { lease.connection.drop() }
+                    lease.endTurn()
+                }
+                if let freshness = self.dialer.floor.freshness(for: consistency, isLocal: lease.connection.link.isLocal)
+                {
+                    result = try await near(lease, freshness, deadline)
+                }
+            }
         } catch {
-            if error.reaction(of: .readOnMember) != .fail { self.readers.avoid(member.address) }
-            throw error
+            guard error.reaction(of: .readOnMember) != .fail else { throw error.at(file: file, line: line) }
+            if let member { self.readers.avoid(member.address) }
+            hasFailed = true
+        }
+        // A follower can apply an entry before the leader does.
+        onLeader.context.minimumIndex = max(consistency.tokenIndex ?? 0, self.dialer.floor.minimumIndex(isLocal: false))
+        do throws(Failure) {
+            let value: Value = try await finish(result, onLeader)
+            // Without a leader, the member may still be able to run reads that accept older data.
+            if hasFailed { self.readers.pause() }
+            return .success(value)
+        } catch {
+            return .failure(error)
         }
     }
 }

@@ -1,12 +1,11 @@
 import DqliteFraming
 import DqliteProtocol
-import DqliteSQL
 import DqliteWire
 import NIOCore
 import Synchronization
 
-/// Holds the iterator of a row sequence until the program takes it. If the program never takes it, the query is
-/// canceled.
+/// Holds the iterator of a row sequence until the program takes it. If the program never takes it, the rows are
+/// dropped.
 final class RowSource: Sendable {
     private let iterator: Mutex<RowIterator?>
 
@@ -38,9 +37,11 @@ struct RowOrigin: Sendable {
     var isStateless = false
     var file: String
     var line: Int
+
+    var query: DqliteQuery { DqliteQuery(unsafeSQL: self.sql, isReadOnly: self.isReadOnly) }
 }
 
-/// Reads the rows of a result. Only one task can use it at a time. Releasing it before the end cancels the query.
+/// Reads the rows of a result. Only one task can use it at a time. Releasing it before the end drops the rest.
 final class RowIterator {
     private let stream: ResponseStream
     private var reader: RowReader
@@ -67,10 +68,7 @@ final class RowIterator {
 
     deinit {
         self.onEnd?(nil)
-        guard !self.isAtEnd else { return }
-        if self.stream.cancel(), let origin = self.origin, origin.isReadOnly != true {
-            origin.transaction?.abandoned(origin.sql)
-        }
+        if !self.isAtEnd { self.stream.cancel() }
     }
 
     var columns: DqliteColumns? { self.reader.columns }
@@ -83,9 +81,7 @@ final class RowIterator {
 
     /// The outcome to report if an error occurs after the first rows have arrived.
     var outcome: DqliteError.Outcome {
-        guard let origin = self.origin, !(origin.isReadOnly ?? SQLText.onlyReads(origin.sql)) else {
-            return .notCommitted
-        }
+        guard let origin = self.origin, !origin.query.onlyReads else { return .notCommitted }
         // With the protobuf encoding, nodes send the rows of a write only after committing it.
         return origin.isStateless && self.reader.encoding == .protobuf ? .committed : .unknown
     }
@@ -153,8 +149,9 @@ final class RowIterator {
             self.onEnd.take()?(error)
             guard let origin = self.origin else { throw error }
             self.origin?.lease = nil
-            origin.transaction?.failed(error, sql: origin.sql)
-            throw self.within(error.at(file: origin.file, line: origin.line, sql: origin.sql))
+            // A cancellation after the first part only drops rows.
+            let own: DqliteError? = error.code == .cancelled ? nil : origin.transaction?.failed(error, origin.query)
+            throw self.within((own ?? error).at(file: origin.file, line: origin.line, sql: origin.sql))
         }
         if self.parts.isEmpty {
             self.isAtEnd = true

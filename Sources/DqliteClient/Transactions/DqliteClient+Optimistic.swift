@@ -9,43 +9,47 @@ extension DqliteClient {
         options: DqliteCallOptions, file: String, line: Int,
         _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
     ) async throws -> (value: Value, results: DqliteBatchResults) {
-        if let telemetry = self.dialer.telemetry, !options.context.isMeasured {
-            return try await telemetry.measure(.transaction, sql: nil, in: self.configuration.database, file, line) {
-                try await self.withOptimisticTransaction(options: options.measured, file: file, line: line, body)
-            }
+        // The batch, or the run with the lock, is the write.
+        try await self.call(.transaction, sql: nil, writes: false, options, file, line) {
+            options async throws -> (value: Value, results: DqliteBatchResults) in
+            guard self.mayReadOnAnyNode(.local) else { return try await self.withLock(options, file, line, body) }
+            return try await self.nearFirst(.deferredSession, .local, options, file, line) {
+                (lease, freshness, _) async throws(DqliteError) in
+                try await self.run(body, on: lease.connection, freshness, options)
+            } then: { (run, _) async throws -> (value: Value, results: DqliteBatchResults) in
+                if let run, let results = try await self.commit(run.batch, options, file, line) {
+                    return (try run.end.get(), results)
+                }
+                return try await self.withLock(options, file, line, body)
+            }.get()
         }
-        var hasMemberFailed = false
-        let run: (end: Result<(Value, DqliteBatch), any Error>, reads: [CheckedRead]?)?
-        do throws(DqliteError) {
-            run = try await self.runOnMember(options, body)
-        } catch {
-            guard error.reaction(of: .readOnMember) != .fail else { throw error.at(file: file, line: line) }
-            (run, hasMemberFailed) = (nil, true)
-        }
-        if let run, let reads = run.reads {
-            // The error of a closure can come from old rows too.
-            var batch = (try? run.end.get().1) ?? DqliteBatch()
-            batch.reads = reads
-            if let results = try await self.commit(batch, options, file, line) { return (try run.end.get().0, results) }
-        }
-        let end = try await self.withLock(options, file, line, body)
-        if hasMemberFailed { self.readers.pause() }
-        return end
     }
 
-    /// Returns `nil` if there is no member that can run the closure.
-    private func runOnMember<Value>(
-        _ options: DqliteCallOptions, _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
-    ) async throws(DqliteError) -> (end: Result<(Value, DqliteBatch), any Error>, reads: [CheckedRead]?)? {
-        let deadline = try self.begin(options).deadline
-        guard self.mayReadOnAnyNode(.local) else { return nil }
+    /// Runs the closure on a snapshot. Returns its end with its reads and writes, or `nil` if they allow no check.
+    /// Throws if the member has failed, even if the closure has caught that error.
+    private func run<Value>(
+        _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value, on session: DqliteConnection,
+        _ freshness: ReadFreshness, _ options: DqliteCallOptions
+    ) async throws(DqliteError) -> (end: Result<Value, any Error>, batch: DqliteBatch)? {
+        guard session.opened.has(.checkedReads) else { return nil }
+        var own = DqliteCallOptions(timeout: options.timeout, readConsistency: .local)
+        (own.context.minimumIndex, own.context.wantsDigest) = (freshness.minimumIndex, true)
+        own.sendsSQLUnchanged = options.sendsSQLUnchanged
+        let snapshot = DqliteSnapshot(on: session, options: own)
         // The closure must not do in this run what would fail in one with the lock.
-        let state = TransactionState(encoding: .protobuf)
-        defer { _ = state.finish() }
-        return try await self.readMember(.local, options, until: deadline, recordsReads: true) { snapshot in
-            let open = OpenTransaction.current + [OpenTransaction(client: self, state: state)]
-            return try await OpenTransaction.$current.withValue(open) { try await snapshot.collectWrites(of: body) }
+        let state = TransactionState(on: session.link)
+        let open = OpenTransaction.current + [OpenTransaction(client: self, state: state)]
+        let end = await Turns.holding {
+            try await OpenTransaction.$current.withValue(open) { try await snapshot.collectWrites(of: body) }
         }
+        state.finish()
+        let summary = snapshot.end()
+        if let interruption = summary.interruption { throw interruption }
+        guard let reads = summary.reads else { return nil }
+        // The error of a closure can come from old rows too.
+        var batch = (try? end.get().1) ?? DqliteBatch()
+        batch.reads = reads
+        return (end.map { $0.0 }, batch)
     }
 
     /// Returns `nil` if the reads of the batch have changed, or cannot be checked.

@@ -30,26 +30,37 @@ extension DqliteClient {
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        if let telemetry = self.dialer.telemetry, !options.context.isMeasured {
-            return try await telemetry.measure(.transaction, sql: nil, in: self.configuration.database, file, line) {
-                try await self.withTransaction(
-                    mode, retry: retry, options: options.measured, file: file, line: line, body)
+        let kind: TransactionKind = options.context.kind
+        return try await self.call(.transaction, sql: nil, writes: kind == .write, options, file, line) {
+            options async throws -> Value in
+            if kind == .read, self.mayReadOnAnyNode(self.readConsistency) {
+                return try await self.readAnyNode(options, file, line, body)
             }
+            return try await self.transactOnLeader(mode, retry, options, file, line, body)
         }
-        if options.context.followsReadConsistency {
-            var options = options
-            options.context.followsReadConsistency = false
-            return try await self.readAnyNode(options, file, line, body)
-        }
-        let options = options.context.isReadOnly ? options : WorkerRun.current(for: self)?.patient(options) ?? options
+    }
+
+    /// Runs a transaction until it needs no further run.
+    func transactOnLeader<Value>(
+        _ mode: DqliteTransaction.Mode, _ retry: DqliteTransactionRetry, _ options: DqliteCallOptions, _ file: String,
+        _ line: Int, _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
+        let kind: TransactionKind = options.context.kind
         let end: Result<Value, any Error>
         do throws(DqliteError) {
-            var attempts = try self.begin(options, onlyReads: options.context.isReadOnly)
-            let number = options.context.isReadOnly ? nil : self.readers.writes.begin()
+            var attempts = try self.begin(options, onlyReads: kind != .write)
+            let number = kind == .write ? self.readers.writes.begin() : nil
             defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
             end = try await self.retryInSession(&attempts, for: mode == .deferred ? .deferredSession : .lockingSession)
-            {
-                try await self.transact(mode, retry, options, in: $0, &$1, file, line, body)
+            { (session, attempts) async throws -> Value? in
+                // On a full disk, each refused write rolls back all transactions, but it leaves a held snapshot open.
+                if exchange(&attempts.wasRolledBack, with: false), kind == .read, session.leader.servesLocalReads {
+                    let current: ReadFreshness = ReadFreshness(maximumLag: .zero, minimumIndex: 0)
+                    // If the snapshot fails too, the next transaction finds out why.
+                    let end = try? await session.connection.readSnapshot(current, options, file, line, body)
+                    return try end?.get()
+                }
+                return try await self.transact(mode, retry, options, in: session, &attempts, file, line, body)
             }
         } catch {
             throw error.at(file: file, line: line)
@@ -66,17 +77,18 @@ extension DqliteClient {
         var state: TransactionState?
         var result: Value?
         var commit = options
-        (commit.context.write, commit.context.beginDeadline) = (session.connection.makeWrite(), attempts.deadline)
+        commit.context.write = session.connection.makeWrite()
         let overlapsBegin = options.sharesCommits && retry == .ifNotCommitted
-        commit.context.overlapsBegin = overlapsBegin
+        let start = DqliteConnection.Start(deadline: attempts.deadline, overlapsBegin: overlapsBegin)
         do {
-            try await session.connection.withTransaction(mode, retry: .never, options: commit, file: file, line: line) {
-                transaction in
+            try await session.connection.transact(mode, commit, for: start, file, line) { transaction in
                 if !overlapsBegin { session.endWait() }
                 defer { if overlapsBegin { session.endWait() } }
                 state = transaction.state
                 var open = OpenTransaction.current
-                if !options.context.isReadOnly { open.append(OpenTransaction(client: self, state: transaction.state)) }
+                if options.context.kind == .write {
+                    open.append(OpenTransaction(client: self, state: transaction.state))
+                }
                 let value = try await OpenTransaction.$current.withValue(open) { try await body(transaction) }
                 result = value
                 commit.context.write?.floor = transaction.connection.link.appliedIndex
@@ -86,7 +98,10 @@ extension DqliteClient {
         } catch {
             if state?.hasFailedToBegin.load(ordering: .relaxed) == true { (state, result) = (nil, nil) }
             // Ignore errors of other databases that the closure uses.
-            guard var reason = error as? DqliteError, state == nil || reason.transactionID == state?.id else {
+            let own = (error as? DqliteError).flatMap { state == nil || $0.transactionID == state?.id ? $0 : nil }
+            // The error of a closure that has lost its transaction may only be a consequence of that.
+            let loss = overlapsBegin || options.context.kind == .read ? state?.loss : nil
+            guard var reason = own ?? loss?.with(outcome: .notCommitted) else {
                 await session.connection.close()
                 throw error
             }
@@ -109,9 +124,10 @@ extension DqliteClient {
                 throw attempts.lastError(reason).at(file: reason.file, line: reason.line)
             }
             attempts.wasBusy = nil
+            attempts.wasRolledBack = (loss ?? reason).server?.extendedResultCode == FailureCode.abortRollback
             guard retry == .ifNotCommitted, reason.outcome == .notCommitted, reason.reaction(of: .transaction) != .fail,
                 !reason.isOverload || attempts.run != nil, await attempts.pause()
-            else { throw reason }
+            else { throw own == nil ? error : reason }
             return nil
         }
     }

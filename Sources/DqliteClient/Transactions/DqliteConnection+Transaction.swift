@@ -22,7 +22,7 @@ extension DqliteConnection {
     /// - Parameters:
     ///   - mode: How the transaction begins.
     ///   - retry: Ignored, because a connection ends with its node.
-    ///   - options: Overrides for BEGIN and COMMIT.
+    ///   - options: Overrides for BEGIN and COMMIT. Each statement has at least their timeout.
     ///   - file: The file of the call, which errors name.
     ///   - line: The line of the call, which errors name.
     ///   - body: The transaction's statements. It must not run BEGIN, COMMIT, or ROLLBACK.
@@ -34,12 +34,23 @@ extension DqliteConnection {
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        if let telemetry = self.link.telemetry, !options.context.isMeasured {
-            return try await telemetry.measure(.transaction, sql: nil, in: self.database, file, line) {
-                try await self.withTransaction(
-                    mode, retry: retry, options: options.measured, file: file, line: line, body)
-            }
+        try await self.link.telemetry.measure(.transaction, sql: nil, in: self.database, options, file, line) {
+            options async throws -> Value in try await self.transact(mode, options, for: nil, file, line, body)
         }
+    }
+
+    /// How a client begins a transaction in a session that exists only for it.
+    struct Start {
+        let deadline: NIODeadline
+        /// Whether the closure begins without waiting for BEGIN, because it can run again.
+        let overlapsBegin: Bool
+    }
+
+    /// Runs a transaction once.
+    func transact<Value>(
+        _ mode: DqliteTransaction.Mode, _ options: DqliteCallOptions, for start: Start?, _ file: String, _ line: Int,
+        _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
         guard self.transactionSlot.reserve() else {
             throw DqliteError(
                 .transactionInProgress,
@@ -49,17 +60,11 @@ extension DqliteConnection {
         defer { self.transactionSlot.free() }
         if let interval = self.heartbeatInterval { self.link.heartbeats.begin(every: interval) }
         defer { if self.heartbeatInterval != nil { self.link.heartbeats.end() } }
-        let beginning = try await self.begin(mode, options, file, line)
-        let state = TransactionState(encoding: self.link.encoding, sharesCommits: options.sharesCommits)
-        self.transactionSlot.current = state
-        let transaction = DqliteTransaction(
-            connection: self, state: state, ownsSession: options.context.beginDeadline != nil)
-        let end = await Result.of {
-            let result = try await body(transaction)
-            if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(state) }
-            return result
-        }
-        let cause = self.finish(state)
+        let beginning = try await self.begin(mode, options, start, file, line)
+        let state = TransactionState(on: self.link, options: options)
+        let end = await DqliteTransaction(connection: self, state: state, ownsSession: start != nil)
+            .runClosure(holdingWriteLock: options.context.kind == .write, file, line, body)
+        let cause = state.ending
         do throws(DqliteError) {
             try await beginning?.end()
         } catch {
@@ -76,19 +81,14 @@ extension DqliteConnection {
             throw Self.error(error, of: state, isInDoubt: state.isInDoubt || endedUnnoticed, file: file, line: line)
         }
         do throws(DqliteError) {
-            if let cause {
-                throw DqliteError(
-                    .transactionEnded, outcome: state.isInDoubt ? .unknown : .notCommitted,
-                    reason: "the transaction ended when one of its statements failed", underlyingError: cause)
-            }
-            state.bufferResults()
+            if let cause { throw cause.with(outcome: state.isInDoubt ? .unknown : .notCommitted) }
             _ = try await self.send(
-                "COMMIT", options: options, inTransaction: true, ignoringCancellation: true, file: file, line: line)
+                "COMMIT", with: self.requester(inTransaction: true), options: options, ignoringCancellation: true)
         } catch {
             // After some errors, SQLite keeps the transaction open.
             let failure = await self.abandon(state, file, line)
             if cause != nil { try Self.requireConfirmation(of: state, by: failure) }
-            throw self.commitError(error, state).at(file: file, line: line).within(state)
+            throw state.explained(self.commitError(error, state)).at(file: file, line: line, sql: "COMMIT")
         }
         return try end.get()
     }
@@ -96,7 +96,7 @@ extension DqliteConnection {
     /// Sends BEGIN. Returns the request if the closure does not wait for it. If it fails, the node rejects the
     /// closure's statements.
     private func begin(
-        _ mode: DqliteTransaction.Mode, _ options: DqliteCallOptions, _ file: String, _ line: Int
+        _ mode: DqliteTransaction.Mode, _ options: DqliteCallOptions, _ start: Start?, _ file: String, _ line: Int
     ) async throws(DqliteError) -> (any PendingRequest)? {
         var options = options
         options.context.beginsTransaction = true
@@ -104,24 +104,24 @@ extension DqliteConnection {
         if options.context.write != nil {
             options.context.write = self.opened.has(.namedSessions) ? self.makeWrite() : nil
         }
-        if let deadline = options.context.beginDeadline { options.timeout = deadline.timeout(from: self.link.now) }
+        if let start { options.timeout = start.deadline.timeout(from: self.link.now) }
         do throws(DqliteError) {
-            if options.context.overlapsBegin, self.link.encoding == .protobuf, !Task.isCancelled {
+            if start?.overlapsBegin == true, self.link.encoding == .protobuf, !Task.isCancelled {
                 return try self.requester.send(ExecSQLRequest(sql: mode.rawValue), options: options)
             }
-            _ = try await self.send(DqliteQuery(unsafeSQL: mode.rawValue), options: options, file: file, line: line)
+            _ = try await self.send(DqliteQuery(unsafeSQL: mode.rawValue), with: self.requester, options: options)
             return nil
         } catch {
             // The node may have run BEGIN even though no response arrived.
             if error.server == nil, error.outcome != .notCommitted { await self.rollBack(file: file, line: line) }
-            throw error.with(outcome: .notCommitted)
+            throw error.with(outcome: .notCommitted).at(file: file, line: line, sql: mode.rawValue)
         }
     }
 
     /// Stops the results of a transaction, and rolls it back. Returns the error of ROLLBACK, if any.
     @discardableResult
     private func abandon(_ state: TransactionState, _ file: String, _ line: Int) async -> DqliteError? {
-        state.cancelResults()
+        state.turns.stopAll()
         return await self.rollBack(file: file, line: line)
     }
 
@@ -178,11 +178,6 @@ extension DqliteConnection {
         ).within(state)
     }
 
-    private func finish(_ state: TransactionState) -> DqliteError? {
-        self.transactionSlot.current = nil
-        return state.finish()
-    }
-
     /// Returns the error of a failed COMMIT with the correct outcome.
     private func commitError(_ error: DqliteError, _ state: TransactionState) -> DqliteError {
         switch error.server?.extendedResultCode {
@@ -202,23 +197,23 @@ extension DqliteConnection {
     ///
     /// - Returns: The error of ROLLBACK, if any.
     @discardableResult
-    private func rollBack(file: String, line: Int) async -> DqliteError? {
+    func rollBack(file: String, line: Int) async -> DqliteError? {
         do throws(DqliteError) {
-            _ = try await self.send("ROLLBACK", options: .defaults, ignoringCancellation: true, file: file, line: line)
+            _ = try await self.send("ROLLBACK", with: self.requester, ignoringCancellation: true)
             return nil
         } catch {
             if !error.findsNoTransaction, error.code != .connectionClosed {
                 self.logger.debug("Closing the connection, because ROLLBACK failed", metadata: ["error": "\(error)"])
                 await self.close()
             }
-            return error
+            return error.at(file: file, line: line, sql: "ROLLBACK")
         }
     }
 }
 
 extension DqliteError {
     /// Whether this error of ROLLBACK means that SQLite or the node has already rolled back the transaction.
-    fileprivate var findsNoTransaction: Bool {
+    var findsNoTransaction: Bool {
         [FailureCode.error, FailureCode.abortRollback].contains(self.server?.extendedResultCode)
     }
 }

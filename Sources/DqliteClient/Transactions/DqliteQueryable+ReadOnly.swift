@@ -1,3 +1,5 @@
+import DqliteProtocol
+
 extension DqliteQueryable {
     /// Runs `body` on the leader, in a transaction that cannot write. Prefer ``read(timeout:file:line:_:)``, unless
     /// `body` must run at most once.
@@ -19,40 +21,40 @@ extension DqliteQueryable {
         line: Int = #line, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         var readOnly = options
-        readOnly.context.isReadOnly = true
+        if options.context.kind == .write { readOnly.context.kind = .readOnly }
         return try await self.withTransaction(.deferred, retry: retry, options: readOnly, file: file, line: line) {
-            try await $0.withoutWrites(options.measured, file, line, body)
+            try await $0.withoutWrites(file, line, body)
         }
     }
 }
 
 extension DqliteTransaction {
     fileprivate func withoutWrites<Value>(
-        _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
+        _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        if self.snapshot != nil { return try await body(self) }
-        var restores = false
+        guard self.snapshot == nil, self.state.snapshot == nil else { return try await body(self) }
         if !self.ownsSession {
-            restores = try await !self.value(
-                "PRAGMA query_only", as: Bool.self, options: options, file: file, line: line)
+            let query: DqliteQuery = DqliteQuery(unsafeSQL: "PRAGMA query_only", isReadOnly: true)
+            let isOn: Bool = try await self.value(query, options: .defaults.measured, file: file, line: line)
+            if isOn { return try await body(self) }
         }
-        let result: Result<Value, any Error>
-        do {
-            _ = try await self.execute("PRAGMA query_only = ON", options: options, file: file, line: line)
-            result = .success(try await body(self))
-        } catch {
-            result = .failure(error)
+        let result: Result<Value, any Error> = await Result.of {
+            try await self.setQueryOnly(true, file, line)
+            return try await body(self)
         }
-        if restores {
-            self.state.bufferResults()
-            do throws(DqliteError) {
-                _ = try await self.connection.send(
-                    "PRAGMA query_only = OFF", options: options, ignoringCancellation: true, file: file, line: line)
-            } catch {
-                // The session must not stay in use without the right to write.
-                await self.connection.close()
-            }
+        if !self.ownsSession {
+            // The session must not stay in use without the right to write.
+            do { try await self.setQueryOnly(false, file, line) } catch { await self.connection.close() }
         }
         return try result.get()
+    }
+
+    private func setQueryOnly(_ isOn: Bool, _ file: String, _ line: Int) async throws(DqliteError) {
+        let query: DqliteQuery = DqliteQuery(unsafeSQL: "PRAGMA query_only = \(isOn ? "ON" : "OFF")", isReadOnly: true)
+        _ = try await self.connection.run(nil, query, in: self, as: isOn ? [] : .cleanup, .defaults, file, line) {
+            requester async throws(DqliteError) in
+            try await self.connection.send(
+                query, with: isOn ? requester : requester.forSession, ignoringCancellation: !isOn)
+        }
     }
 }

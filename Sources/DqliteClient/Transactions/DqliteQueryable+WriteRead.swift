@@ -17,7 +17,7 @@ extension DqliteQueryable {
     ///
     /// - Parameters:
     ///   - timeout: The time limit for beginning, for committing, and for all repetitions together. `nil` means that of
-    ///     the configuration.
+    ///     the configuration. Each statement has the longer of the two.
     ///   - file: The file of the call, which errors name.
     ///   - line: The line of the call, which errors name.
     ///   - body: The statements, which run on its parameter. It must not run BEGIN, COMMIT, or ROLLBACK.
@@ -40,12 +40,12 @@ extension DqliteQueryable {
     /// ```
     /// **The closure can run again, so only its result or its error may leave it.** It holds up no writer.
     ///
-    /// It runs where a single query would: on the leader, or with `reading(.local)` on a nearby node. On that node,
-    /// each query receives all its rows before it returns.
+    /// It runs where a single query would: on the leader, or with `reading(.local)` on a nearby node. If it does
+    /// something there that needs a session, such as `execute` or a batch, it runs again on the leader.
     ///
     /// - Parameters:
     ///   - timeout: The time limit for beginning, and for all repetitions together. `nil` means that of the
-    ///     configuration.
+    ///     configuration. Each statement has the longer of the two.
     ///   - file: The file of the call, which errors name.
     ///   - line: The line of the call, which errors name.
     ///   - body: The queries, which run on its parameter.
@@ -56,7 +56,7 @@ extension DqliteQueryable {
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         var options = DqliteCallOptions(timeout: timeout)
-        options.context.followsReadConsistency = true
+        options.context.kind = .read
         return try await self.withReadOnlyTransaction(
             retry: .ifNotCommitted, options: options, file: file, line: line, body)
     }

@@ -1,3 +1,5 @@
+import DqliteProtocol
+
 extension DqliteTransaction {
     /// Runs statements in order, with up to 128 in each round trip. If one fails, the later ones may still run.
     @discardableResult
@@ -6,18 +8,59 @@ extension DqliteTransaction {
     ) async throws(DqliteError) -> [DqliteExecuteResult] {
         if self.snapshot != nil { throw DqliteSnapshot.canOnlyRead.at(file: file, line: line) }
         var results: [DqliteExecuteResult] = []
-        // Limit the number of requests in flight, because the node rejects requests above its own limit.
-        for start in stride(from: 0, to: queries.count, by: Self.batchSize) {
-            let batch = queries[start..<min(start + Self.batchSize, queries.count)]
-            results += try await self.connection.executeBatch(
-                batch, options: options, in: self.state, file: file, line: line)
+        // The node rejects requests above its limit. With the dqlite encoding, only one may be in flight.
+        let size: Int = self.connection.link.encoding == .protobuf ? 128 : 1
+        do throws(DqliteError) {
+            for start in stride(from: 0, to: queries.count, by: size) {
+                try await self.send(queries[start...].prefix(size), &results, options, file, line)
+            }
+        } catch {
+            // The transaction keeps the statements that have succeeded.
+            throw (results.isEmpty ? error : error.with(outcome: .unknown)).at(file: file, line: line)
         }
         return results
     }
 
-    private static var batchSize: Int { 128 }
+    /// Sends all statements before it waits for the first response, and appends the results of those that succeed.
+    private func send(
+        _ queries: ArraySlice<DqliteQuery>, _ results: inout [DqliteExecuteResult], _ options: DqliteCallOptions,
+        _ file: String, _ line: Int
+    ) async throws(DqliteError) {
+        let first: DqliteQuery = queries[queries.startIndex]
+        guard queries.count > 1 else {
+            return results.append(try await self.execute(first, options: options, file: file, line: line))
+        }
+        let summary: DqliteQuery = DqliteQuery(unsafeSQL: first.sql, isReadOnly: false)
+        _ = try await self.connection.run(.execute, summary, in: self, options, file, line) {
+            requester async throws(DqliteError) in
+            var pending: [Requester.Pending<ExecSQLRequest>] = []
+            var failure: DqliteError?
+            do throws(DqliteError) {
+                for query in queries {
+                    let message: ExecSQLRequest = try self.connection.request(for: query, options)
+                    pending.append(try requester.send(message, options: options, sql: query.sql))
+                    self.state.begin(query)
+                }
+            } catch {
+                failure = error
+            }
+            for (query, response) in zip(queries, pending) {
+                do throws(DqliteError) {
+                    let result: ResultResponse = try await response.value(ignoringCancellation: false)
+                    results.append(DqliteExecuteResult(result))
+                    self.state.ended(query, result.end)
+                } catch {
+                    self.state.ended(query, error.end)
+                    let own: DqliteError = self.state.failed(error, query).at(file: file, line: line, sql: query.sql)
+                    failure = own.outcome == .notCommitted ? failure ?? own : (failure ?? own).with(outcome: .unknown)
+                }
+            }
+            if let failure { throw failure }
+            return EmptyResponse()
+        }
+    }
 
-    /// Inserts any number of rows, with up to 500 rows in each statement.
+    /// Inserts any number of rows, all or none, with up to 500 rows in each statement.
     ///
     /// ```swift
     /// try await transaction.insert(into: "book", columns: ["title", "year"], rows: books.map { ($0.title, $0.year) })
@@ -56,25 +99,35 @@ extension DqliteTransaction {
         let head = "INSERT INTO \(quoted(table)) (\(columns.map(quoted).joined(separator: ", "))) "
         let group = "(" + Array(repeating: "?", count: columns.count).joined(separator: ", ") + ")"
         var maximum = 32_766
-        do throws(DqliteError) {
-            let requester = self.connection.requester(inTransaction: true)
-            if rows.count * columns.count > 255, try await !requester.nodeReadsRevisions() { maximum = 255 }
-        } catch {
-            throw error.at(file: file, line: line, sql: head)
+        if self.connection.link.encoding == .dqlite, rows.count * columns.count > 255 {
+            let probe: DqliteQuery = DqliteQuery(unsafeSQL: head, isReadOnly: true)
+            _ = try await self.connection.run(nil, probe, in: self, options, file, line) {
+                requester async throws(DqliteError) in
+                if try await !requester.nodeReadsRevisions() { maximum = 255 }
+                return EmptyResponse()
+            }
         }
         // SQLite compiles long statements slowly.
         let size = max(1, min(500, maximum / max(1, columns.count)))
-        var queries: [DqliteQuery] = []
-        var rest = rows[...]
-        while !rest.isEmpty {
-            var query = DqliteQuery(unsafeSQL: head)
-            query.append(rows: rest.prefix(size), group, ifEmpty: "", bind: bind)
-            queries.append(query)
-            rest = rest.dropFirst(size)
-            // Send some statements before building the next ones, so that not all rows are in memory twice.
-            guard queries.count == 16 || rest.isEmpty else { continue }
-            try await self.pipeline(queries, options: options, file: file, line: line)
-            queries.removeAll(keepingCapacity: true)
+        func insert(in transaction: DqliteTransaction) async throws(DqliteError) {
+            var queries: [DqliteQuery] = []
+            var rest = rows[...]
+            while !rest.isEmpty {
+                var query = DqliteQuery(unsafeSQL: head)
+                query.append(rows: rest.prefix(size), group, ifEmpty: "", bind: bind)
+                queries.append(query)
+                rest = rest.dropFirst(size)
+                // Send some statements before building the next ones, so that not all rows are in memory twice.
+                guard queries.count == 16 || rest.isEmpty else { continue }
+                try await transaction.pipeline(queries, options: options, file: file, line: line)
+                queries.removeAll(keepingCapacity: true)
+            }
+        }
+        guard rows.count > size, self.snapshot == nil else { return try await insert(in: self) }
+        do {
+            try await self.nest(options, file, line) { try await insert(in: $0) }
+        } catch {
+            throw error as? DqliteError ?? DqliteError(.transactionEnded, underlyingError: error)
         }
     }
 }

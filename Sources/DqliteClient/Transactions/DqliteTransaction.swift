@@ -21,30 +21,35 @@ public struct DqliteTransaction: DqliteQueryable {
     var ownsSession = false
     /// The snapshot that runs the queries if this is a read-only transaction in a live query.
     var snapshot: DqliteSnapshot?
+    /// The nested transactions whose closure has received this value, or is within one that has.
+    var scopes: [TransactionQueue.ScopeID] = []
+    /// The longest timeout of these nested transactions.
+    var timeout: Duration = .zero
 
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
         if let snapshot { return try await snapshot.query(query, options: options, file: file, line: line) }
-        return try await self.connection.query(query, options: options, in: self.state, file: file, line: line)
+        return try await self.connection.query(query, options: options, in: self, file: file, line: line)
     }
 
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
         if let snapshot { return try await snapshot.execute(query, options: options, file: file, line: line) }
-        return try await self.connection.execute(query, options: options, in: self.state, file: file, line: line)
+        return try await self.connection.execute(query, options: options, in: self, file: file, line: line)
     }
 
     /// Runs `body` in a savepoint. If `body` throws or the task is canceled, only the changes of `body` are rolled
     /// back, and the transaction continues if its closure catches the error.
     ///
-    /// Run one nested transaction at a time.
+    /// The statements of other tasks wait until `body` has ended, unless it runs no statement for a second. If they
+    /// have written meanwhile, or if a write is interrupted, an error of `body` ends the whole transaction.
     ///
     /// - Parameters:
     ///   - mode: Ignored, because the transaction has already begun.
     ///   - retry: Ignored, because only the whole transaction can run again.
-    ///   - options: Overrides for the statements that begin and end the savepoint.
+    ///   - options: Each statement of `body` has at least the timeout of these options.
     ///   - file: The file of the call, which errors name.
     ///   - line: The line of the call, which errors name.
     ///   - body: The statements of the nested transaction.
@@ -57,32 +62,6 @@ public struct DqliteTransaction: DqliteQueryable {
             return try await snapshot.withTransaction(
                 mode, retry: retry, options: options, file: file, line: line, body)
         }
-        let name = self.state.makeSavepoint()
-        _ = try await self.execute(
-            DqliteQuery(unsafeSQL: "SAVEPOINT \(name)"), options: options, file: file, line: line)
-        do {
-            let result = try await body(DqliteTransaction(connection: self.connection, state: self.state))
-            if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(self.state) }
-            _ = try await self.execute(
-                DqliteQuery(unsafeSQL: "RELEASE \(name)"), options: options, file: file, line: line)
-            return result
-        } catch {
-            await self.rollBack(to: name, options: options, file: file, line: line)
-            throw error
-        }
-    }
-
-    /// Undoes the changes since a savepoint, even if the task is canceled. If this fails, ends the whole transaction,
-    /// so that the changes are not committed.
-    private func rollBack(to name: String, options: DqliteCallOptions, file: String, line: Int) async {
-        let query = DqliteQuery(unsafeSQL: "ROLLBACK TO \(name); RELEASE \(name)")
-        do throws(DqliteError) {
-            try self.state.check()
-            self.state.bufferResults()
-            _ = try await self.connection.send(
-                query, options: options, inTransaction: true, ignoringCancellation: true, file: file, line: line)
-        } catch {
-            self.state.end(error)
-        }
+        return try await self.nest(options, file, line, body)
     }
 }

@@ -8,43 +8,53 @@ final class TransactionState: Sendable {
     private struct State {
         /// The error that ended the transaction on the node, or may have ended it.
         var failure: DqliteError?
-        /// Whether the transaction's closure has returned.
+        var loss: DqliteError?
+        /// The error of a write that has timed out or was canceled, until the node says that the transaction is open.
+        var stoppedWrite: DqliteError?
         var hasFinished = false
         /// The statements in flight.
         var running: [DqliteQuery] = []
-        /// Whether part of the transaction may be committed although the node has not confirmed the client's COMMIT.
         var isInDoubt = false
-        /// Whether the latest statement began while another one was in flight. Their tasks can resume in any order.
-        var hasOverlapped = false
+        var needsLeader: Bool = false
         /// The number of savepoints that nested transactions have created.
         var savepoints = 0
-        /// The results that may not have arrived completely.
-        var results: [ResponseStream] = []
     }
 
     private static let lastID = Atomic<UInt64>(0)
 
-    /// A number that identifies the transaction in this process.
-    let id = TransactionState.lastID.wrappingAdd(1, ordering: .relaxed).newValue
+    /// Returns a number that identifies a transaction or a scope in this process.
+    static func makeID() -> UInt64 { Self.lastID.wrappingAdd(1, ordering: .relaxed).newValue }
+
+    let id: UInt64 = TransactionState.makeID()
+    let turns: TransactionTurns
     private let encoding: WireEncoding
     /// Whether the statements accept early responses (rule 6).
     let sharesCommits: Bool
+    /// The timeout of the call, which each statement has at least.
+    let timeout: Duration?
+    /// How current the data must be if the session holds a snapshot instead of a transaction of SQLite.
+    let snapshot: ReadFreshness?
     /// Whether BEGIN has failed while the closure was already running.
     let hasFailedToBegin = Atomic(false)
     private let state = Mutex(State())
 
-    init(encoding: WireEncoding, sharesCommits: Bool = false) {
-        (self.encoding, self.sharesCommits) = (encoding, sharesCommits)
+    init(on link: ConnectionLink, options: DqliteCallOptions = .defaults, snapshot: ReadFreshness? = nil) {
+        (self.turns, self.encoding, self.snapshot) = (TransactionTurns(on: link), link.encoding, snapshot)
+        (self.sharesCommits, self.timeout) = (options.sharesCommits, options.timeout)
     }
 
     /// Whether part of the transaction may be committed although the node has not confirmed the client's COMMIT.
     var isInDoubt: Bool { self.state.withLock { $0.isInDoubt || $0.running.contains(where: \.mayCommit) } }
 
-    /// The number of statements in flight.
-    var runningCount: Int { self.state.withLock { $0.running.count } }
-
     /// Whether the transaction's closure has returned.
     var hasFinished: Bool { self.state.withLock { $0.hasFinished } }
+
+    /// The error with which the node has lost the transaction through no fault of its closure, which may have caught or
+    /// wrapped that error.
+    var loss: DqliteError? { self.state.withLock { $0.loss } }
+
+    /// Whether the snapshot has refused a statement that a read-only transaction on the leader may accept.
+    var needsLeader: Bool { self.state.withLock { $0.needsLeader } }
 
     /// Returns the name of a new savepoint.
     func makeSavepoint() -> String {
@@ -56,94 +66,96 @@ final class TransactionState: Sendable {
 
     /// Throws if the transaction has ended.
     func check() throws(DqliteError) {
-        if let rejection = self.state.withLock({ self.rejection($0) }) { throw rejection.within(self) }
+        let (failure, hasFinished) = self.state.withLock { ($0.failure, $0.hasFinished) }
+        if let failure { throw Self.ending(after: failure).within(self) }
+        if hasFinished { throw DqliteError(.transactionEnded, reason: "the transaction has ended").within(self) }
     }
 
-    /// Throws if the transaction has ended. Otherwise, records that the statement is in flight.
-    func begin(_ query: DqliteQuery) throws(DqliteError) {
-        let rejection = self.state.withLock { state -> DqliteError? in
-            if let rejection = self.rejection(state) { return rejection }
-            state.hasOverlapped = !state.running.isEmpty
-            state.running.append(DqliteQuery(unsafeSQL: query.sql, isReadOnly: query.isReadOnly))
-            return nil
-        }
-        if let rejection { throw rejection.within(self) }
-        self.bufferResults()
+    /// Records that a statement is in flight.
+    func begin(_ query: DqliteQuery) {
+        self.state.withLock { $0.running.append(DqliteQuery(unsafeSQL: query.sql, isReadOnly: query.isReadOnly)) }
     }
 
-    /// Records the result of a query that is about to be sent.
-    func opened(_ result: ResponseStream) {
-        self.bufferResults()
-        self.state.withLock { $0.results.append(result) }
-    }
-
-    /// Receives the rest of all open results, because the next statement cannot run before they end.
-    func bufferResults() { for result in self.openResults() { result.buffer() } }
-
-    /// Stops all open results, so that ROLLBACK need not wait for them.
-    func cancelResults() { for result in self.openResults() { result.cancel() } }
-
-    private func openResults() -> [ResponseStream] {
-        self.state.withLock { state in
-            state.results.removeAll { !$0.isRunning }
-            return state.results
-        }
-    }
-
-    /// Records the end of a statement. If the statement failed, checks whether this ended the transaction.
+    /// Records the end of a statement.
     ///
     /// - Parameter end: The node's report on the statement. Without it, only the SQL can tell.
-    func ended(_ query: DqliteQuery, _ end: StatementEnd?, _ error: DqliteError? = nil) {
+    func ended(_ query: DqliteQuery, _ end: StatementEnd?) {
         let hasCommitted = end?.hasCommitted ?? query.mayCommit
         self.state.withLock { state in
             if let index = state.running.firstIndex(where: { $0.sql == query.sql }) { state.running.remove(at: index) }
             if hasCommitted { state.isInDoubt = true }
+            if end?.inTransaction == true { state.stoppedWrite = nil }
         }
-        if let error { self.failed(error, sql: query.sql) }
     }
 
-    /// Handles the failure of a statement, or of reading its rows.
-    func failed(_ error: DqliteError, sql: String) {
-        guard self.ends(error, sql: sql) else { return }
-        self.end(error)
+    /// Follows a result whose first part has arrived. Its caller takes the statement for a success, and may never read
+    /// an error. Nodes up to 0.5.0 undo such a write alone if it fails, so the transaction must not be committed then.
+    func opened(_ result: ResponseStream, of query: DqliteQuery) {
+        guard !result.hasSucceeded else { return }
+        // A slow loop must not lose its snapshot, which ends if the node has to pause a result for too long.
+        if self.snapshot != nil { result.buffer() }
+        self.turns.follow(result) { error in
+            let error: DqliteError = self.failed(error, query)
+            if !query.onlyReads, self.snapshot == nil { self.end(error) }
+        }
     }
 
-    /// Handles a result that the program did not read completely. The client has asked the node to interrupt the
-    /// statement.
-    func abandoned(_ sql: String) {
-        // SQLite rolls back the transaction if it interrupts a write. Only writes with RETURNING return rows.
-        guard self.encoding == .dqlite, SQLText.contains("RETURNING", in: sql) else { return }
-        self.end(
-            DqliteError(
-                .cancelled, outcome: .unknown, reason: "the rows of a RETURNING statement were not read completely"))
+    /// Handles the failure of a statement, or of reading its rows. Returns the error for its caller.
+    func failed(_ error: DqliteError, _ query: DqliteQuery) -> DqliteError {
+        guard self.snapshot == nil else { return self.failedOnSnapshot(error, query) }
+        let explained: DqliteError = self.explained(error)
+        if self.ends(error, sql: query.sql) { self.end(explained) }
+        let isStopped: Bool = (error.code == .cancelled || error.code == .deadlineExceeded) && !query.onlyReads
+        self.state.withLock { state in
+            if isStopped, error.server != nil || error.outcome != .notCommitted { state.stoppedWrite = error }
+            // A deferred transaction stays open if it finds the database locked.
+            if explained.reaction(of: .transaction) != .fail, !error.isBusy { state.loss = state.loss ?? explained }
+        }
+        return explained
+    }
+
+    private func failedOnSnapshot(_ error: DqliteError, _ query: DqliteQuery) -> DqliteError {
+        let error: DqliteError = error.with(outcome: .notCommitted).within(self)
+        let isRefused: Bool = error.server?.extendedResultCode == FailureCode.readOnly
+        self.state.withLock { state in
+            if isRefused, !SQLText.changesRows(query.sql) { state.needsLeader = true }
+            if error.reaction(of: .readOnMember) != .fail { state.loss = state.loss ?? error }
+        }
+        return error
+    }
+
+    /// Returns an error as one of this transaction. If the transaction has caused its own rollback, the result says so.
+    /// Such an error is not temporary, because the next run would do the same.
+    func explained(_ error: DqliteError) -> DqliteError {
+        guard error.server?.extendedResultCode == FailureCode.abortRollback,
+            let cause = self.state.withLock({ $0.stoppedWrite })
+        else { return error.within(self) }
+        return Self.ending(after: cause).with(outcome: error.outcome).within(self)
     }
 
     /// Ends the transaction because of an error, so that it is not committed.
-    func end(_ error: DqliteError) {
-        self.state.withLock { state in
-            if state.failure == nil { state.failure = error }
-            // The dqlite encoding cannot mark a request as part of a transaction. If the transaction has ended, the
-            // node commits statements in flight separately.
-            if self.encoding == .dqlite, !state.running.isEmpty || state.hasOverlapped { state.isInDoubt = true }
-        }
+    func end(_ error: DqliteError) { self.state.withLock { $0.failure = $0.failure ?? error } }
+
+    /// Marks the transaction's closure as finished, so that no further statements are sent.
+    func finish() {
+        self.state.withLock { $0.hasFinished = true }
+        guard self.turns.change({ $0.closeAll() }) else { return }
+        self.end(
+            DqliteError(
+                .transactionEnded,
+                reason: "the closure has returned while another task was still in a nested write; wait for that task"))
     }
 
-    /// Marks the transaction's closure as finished, so that no further statements are sent. Returns the error that
-    /// already ended the transaction, if any.
-    func finish() -> DqliteError? {
-        self.state.withLock { state in
-            state.hasFinished = true
-            return state.failure
-        }
-    }
+    /// The error for a transaction that cannot be committed, or `nil` if it can.
+    var ending: DqliteError? { self.state.withLock { $0.failure }.map(Self.ending) }
 
-    private func rejection(_ state: borrowing State) -> DqliteError? {
-        if let failure = state.failure {
-            return DqliteError(
-                .transactionEnded, reason: "the transaction ended when one of its statements failed; run it again",
-                underlyingError: failure)
-        }
-        return state.hasFinished ? DqliteError(.transactionEnded, reason: "the transaction has ended") : nil
+    private static func ending(after failure: DqliteError) -> DqliteError {
+        if failure.code == .transactionEnded { return failure.with(outcome: .notCommitted) }
+        let reason: String =
+            failure.code == .cancelled || failure.code == .deadlineExceeded
+            ? "a statement has timed out or was canceled, which has ended the whole transaction"
+            : "the transaction ended when one of its statements failed"
+        return DqliteError(.transactionEnded, reason: reason, underlyingError: failure)
     }
 
     /// Returns `true` if the error ended the transaction, or may have ended it.

@@ -164,7 +164,7 @@ package final class WorkerRun: Sendable {
     func patient(_ options: DqliteCallOptions) -> DqliteCallOptions {
         var options = options
         options.timeout = options.timeout ?? max(Self.writeTimeout, self.client.configuration.callTimeout)
-        options.context.isProtected = true
+        options.context.isWork = true
         return options
     }
 

@@ -36,10 +36,11 @@ struct QueryWatch {
 
     private func printResults(of client: DqliteClient) async throws {
         // An array of rows would lack the names of the columns if it is empty.
-        let results = client.observe { snapshot in
+        var results = client.observe { snapshot in
             let rows = try await snapshot.query(DqliteQuery(unsafeSQL: self.sql))
             return (rows.columns.names, try await rows.collect())
         }
+        results.hasFixedQueries = true
         do {
             for try await (columns, rows) in results {
                 guard !columns.isEmpty else { throw Self.notAQuery }

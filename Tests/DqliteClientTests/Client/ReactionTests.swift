@@ -47,7 +47,7 @@ import Testing
 
     @Test func eachResultCodeHasItsReactions() {
         let table: [UInt64: String] = [
-            FailureCode.abort: "LLLLLLLLL", FailureCode.busy: "rrrrrrrrr", FailureCode.abortRollback: "---r-rrrr",
+            FailureCode.abort: "LLLLLLLLL", FailureCode.busy: "rrrrrrrrr", FailureCode.abortRollback: "rrrr-rrrr",
             FailureCode.interrupted: "-----rr-r", FailureCode.cannotOpen: "-----rr--", FailureCode.full: "-s------s",
         ]
         for code in UInt64(0)...11_000 {

@@ -1,0 +1,152 @@
+import DqliteProtocol
+
+/// The one path of all requests that the closure of a transaction causes (rule 70).
+extension DqliteTransaction {
+    /// The ways in which a request can differ from a statement of the program.
+    struct Role: OptionSet {
+        let rawValue: UInt8
+
+        /// The request begins or ends a scope, so no other one may be in flight.
+        static let boundary: Role = Role(rawValue: 1)
+        /// The request runs even if its task is canceled or the transaction has ended.
+        static let cleanup: Role = Role(rawValue: 2)
+    }
+
+    /// The nested transactions in whose closures the current task runs. Such a closure can also use the outer
+    /// transaction, or the connection.
+    @TaskLocal private static var scopesOfTask: [TransactionQueue.ScopeID] = []
+
+    /// Waits for a turn, calls `send`, and records what the response means for the transaction.
+    func run<Value: StatementResult>(
+        _ query: DqliteQuery, as role: Role, _ options: DqliteCallOptions,
+        _ send: (Requester) async throws(DqliteError) -> Value
+    ) async throws(DqliteError) -> Value {
+        var requester: Requester = self.connection.requester(inTransaction: self.state.snapshot == nil)
+        let request: TransactionQueue.Request = TransactionQueue.Request(
+            scopes: self.scopes + Self.scopesOfTask, onlyReads: query.onlyReads, runsAlone: role.contains(.boundary))
+        (requester.configuration.callTimeout, requester.snapshot) = (self.statementTimeout, self.state.snapshot)
+        requester.acceptsEarlyResponses = self.state.sharesCommits
+        // With the dqlite encoding, the client could not learn whether the write has ended the transaction.
+        if !request.onlyReads, requester.link.encoding == .protobuf { requester.turnsOfWrite = self.state.turns }
+        do throws(DqliteError) {
+            try await self.state.turns.take(
+                for: request, timeout: options.timeout ?? self.statementTimeout,
+                ignoringCancellation: role.contains(.cleanup))
+        } catch {
+            throw error.within(self.state)
+        }
+        defer { self.state.turns.release() }
+        if !role.contains(.cleanup) { try self.state.check() }
+        self.state.begin(query)
+        do throws(DqliteError) {
+            let value: Value = try await send(requester)
+            self.state.ended(query, value.end)
+            return value
+        } catch {
+            self.state.ended(query, error.end)
+            throw self.state.failed(error, query)
+        }
+    }
+
+    /// The limit for a statement without one. The timeout of a call only lengthens it, because it limits when the
+    /// closure may begin, and not how long it may take.
+    private var statementTimeout: Duration? {
+        self.connection.configuration.callTimeout.map { max($0, self.state.timeout ?? .zero, self.timeout) }
+    }
+
+    /// Runs the closure of the outermost transaction. If that succeeds, waits until all its results have arrived.
+    func runClosure<Value>(
+        holdingWriteLock: Bool, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
+    ) async -> Result<Value, any Error> {
+        self.connection.transactionSlot.current = self.state
+        defer { self.connection.transactionSlot.current = nil }
+        let end: Result<Value, any Error> = await Turns.holding(writeLock: holdingWriteLock) { try await body(self) }
+        self.state.finish()
+        guard case .success = end else { return end }
+        do throws(DqliteError) {
+            if Task.isCancelled { throw DqliteError(.cancelled) }
+            guard self.state.ending == nil else { return end }
+            try await self.state.turns.take(
+                for: TransactionQueue.Request(scopes: [], onlyReads: true, runsAlone: true),
+                timeout: self.statementTimeout, ignoringCancellation: false)
+            self.state.turns.release()
+            return end
+        } catch {
+            return .failure(error.at(file: file, line: line).within(self.state))
+        }
+    }
+
+    // MARK: Scopes
+
+    /// Runs `body` as a nested transaction, which has a savepoint unless it only reads.
+    func nest<Value>(
+        _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
+        var inner: DqliteTransaction = self
+        (inner.ownsSession, inner.timeout) = (false, max(self.timeout, options.timeout ?? .zero))
+        // A snapshot has nothing to undo.
+        guard self.state.snapshot == nil else { return try await body(inner) }
+        let id: TransactionQueue.ScopeID = TransactionState.makeID()
+        let savepoint: String? = options.context.kind == .write ? self.state.makeSavepoint() : nil
+        inner.scopes = Self.scopesOfTask.filter { !self.scopes.contains($0) } + self.scopes + [id]
+        try await inner.open(id, savepoint, file, line)
+        let end: Result<Value, any Error> = await Result.of {
+            let value: Value = try await Self.$scopesOfTask.withValue(inner.scopes) { try await body(inner) }
+            if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(self.state) }
+            return value
+        }
+        switch end {
+        case .success(let value):
+            try await inner.close(id, savepoint, undoing: false, file, line)
+            return value
+        case .failure(let error):
+            // If this fails, the whole transaction has ended, and its next statement says so.
+            try? await inner.close(id, savepoint, undoing: true, file, line)
+            guard let own = error as? DqliteError, own.transactionID == self.state.id else { throw error }
+            throw own.with(outcome: self.state.isInDoubt ? .unknown : .notCommitted)
+        }
+    }
+
+    private func open(
+        _ id: TransactionQueue.ScopeID, _ savepoint: String?, _ file: String, _ line: Int
+    ) async throws(DqliteError) {
+        let query: DqliteQuery = DqliteQuery(unsafeSQL: "SAVEPOINT \(savepoint ?? "")", isReadOnly: savepoint == nil)
+        do throws(DqliteError) {
+            _ = try await self.run(query, as: .boundary, .defaults) { requester async throws(DqliteError) in
+                if savepoint != nil { _ = try await self.connection.send(query, with: requester) }
+                self.state.turns.change { $0.open(id, isReadOnly: savepoint == nil) }
+                return EmptyResponse()
+            }
+        } catch {
+            throw error.with(outcome: .notCommitted).at(file: file, line: line)
+        }
+    }
+
+    /// Ends a scope, and undoes it if asked to. If that fails, ends the whole transaction.
+    private func close(
+        _ id: TransactionQueue.ScopeID, _ savepoint: String?, undoing: Bool, _ file: String, _ line: Int
+    ) async throws(DqliteError) {
+        defer { self.state.turns.change { $0.close(id) } }
+        guard let savepoint else { return }
+        let sql: String = (undoing ? "ROLLBACK TO \(savepoint); " : "") + "RELEASE \(savepoint)"
+        let query: DqliteQuery = DqliteQuery(unsafeSQL: sql, isReadOnly: true)
+        do throws(DqliteError) {
+            _ = try await self.run(query, as: [.boundary, .cleanup], .defaults) { requester async throws(DqliteError) in
+                try self.state.check()
+                // RELEASE would end the savepoints of other tasks too, so a shared one lasts until COMMIT.
+                if self.state.turns.change({ $0.isAlone(id) }) {
+                    _ = try await self.connection.send(query, with: requester, ignoringCancellation: true)
+                } else if undoing {
+                    throw DqliteError(
+                        .transactionEnded,
+                        reason: "a nested write has failed after other tasks had written within it, so the whole "
+                            + "transaction is rolled back; let it wait only for its own statements")
+                }
+                return EmptyResponse()
+            }
+        } catch {
+            self.state.end(error)
+            throw error.with(outcome: self.state.isInDoubt ? .unknown : .notCommitted).at(file: file, line: line)
+        }
+    }
+}

@@ -1,0 +1,152 @@
+import NIOCore
+
+/// Decides when the tasks of a transaction may send their requests (rule 70).
+///
+/// A *scope* is a nested `write` or `read`. Its savepoint or its `query_only` applies to the whole session, so the
+/// requests of other tasks wait for its end. If the scope sends nothing meanwhile, it may be waiting for one of these
+/// tasks. They then run within it, and it can no longer be undone alone.
+struct TransactionQueue {
+    typealias ScopeID = UInt64
+
+    struct Request {
+        /// The scopes within which the request was made. Some may have ended, or belong to other transactions.
+        var scopes: [ScopeID]
+        var onlyReads: Bool
+        /// Whether the request begins or ends a scope, so that no other one may be in flight.
+        var runsAlone: Bool
+    }
+
+    struct Waiter {
+        let request: Request
+        let completion: Completion<Void>
+        let arrival: NIODeadline
+        /// How long the queue may stand still. While it moves, any number of requests get their turns.
+        let timeout: TimeAmount
+    }
+
+    private struct Scope {
+        let id: ScopeID
+        var isReadOnly: Bool = false
+        /// Whether the requests of other tasks no longer wait.
+        var isShared: Bool = false
+        var hasWritesOfOthers: Bool = false
+        /// The requests for which this is the innermost open scope.
+        var waiting: ArraySlice<Waiter> = []
+    }
+
+    /// How long a scope may send nothing before it is shared, unless that takes half of a waiting request's timeout.
+    private static let patience: TimeAmount = .seconds(1)
+
+    /// The number of requests that may be in flight.
+    private let width: Int
+    /// The transaction itself, and then the open scopes in the order in which they began.
+    private var scopes: [Scope] = [Scope(id: 0)]
+    /// The number of requests in flight, and of results that have not arrived completely.
+    private(set) var running: Int = 0
+    private var runsAlone: Bool = false
+    private var lastMove: NIODeadline = .distantPast
+
+    init(width: Int) { self.width = width }
+
+    var hasWaiters: Bool { self.scopes.contains { !$0.waiting.isEmpty } }
+
+    // MARK: Turns
+
+    /// Takes a turn and returns `true` if the request need not wait.
+    mutating func admit(_ request: Request) -> Bool {
+        self.scopes[self.home(of: request)...].allSatisfy { $0.waiting.isEmpty } && self.grant(request)
+    }
+
+    mutating func add(_ waiter: Waiter) { self.scopes[self.home(of: waiter.request)].waiting.append(waiter) }
+
+    /// Takes another turn for the rest of a result.
+    mutating func extend() { self.running += 1 }
+
+    mutating func release(now: @autoclosure () -> NIODeadline) {
+        (self.running, self.runsAlone) = (self.running - 1, false)
+        if self.hasWaiters { self.lastMove = now() }
+    }
+
+    /// Gives turns to the waiting requests that may run now, and returns them.
+    mutating func advance() -> [Completion<Void>] {
+        var granted: [Completion<Void>] = []
+        for home in self.scopes.indices.reversed() {
+            while let next = self.scopes[home].waiting.first {
+                if !next.completion.isOver {
+                    guard self.grant(next.request) else { break }
+                    granted.append(next.completion)
+                }
+                self.scopes[home].waiting.removeFirst()
+            }
+        }
+        return granted
+    }
+
+    private func home(of request: Request) -> Int { self.scopes.lastIndex { request.scopes.contains($0.id) } ?? 0 }
+
+    private mutating func grant(_ request: Request) -> Bool {
+        guard !self.runsAlone, self.running < (request.runsAlone ? 1 : self.width) else { return false }
+        let others: [Int] = (1..<self.scopes.count).filter { !request.scopes.contains(self.scopes[$0].id) }
+        for index in others {
+            guard self.scopes[index].isShared, request.onlyReads || !self.scopes[index].isReadOnly else { return false }
+        }
+        for index in others where !request.onlyReads { self.scopes[index].hasWritesOfOthers = true }
+        (self.running, self.runsAlone) = (self.running + 1, request.runsAlone)
+        return true
+    }
+
+    // MARK: Scopes
+
+    mutating func open(_ id: ScopeID, isReadOnly: Bool) { self.scopes.append(Scope(id: id, isReadOnly: isReadOnly)) }
+
+    /// Returns `true` if the savepoint of a scope contains neither writes nor open savepoints of other tasks.
+    func isAlone(_ id: ScopeID) -> Bool {
+        let innermost: Scope? = self.scopes.last { !$0.isReadOnly }
+        return innermost?.id == id && innermost?.hasWritesOfOthers == false
+    }
+
+    mutating func close(_ id: ScopeID) {
+        guard let index = self.scopes.firstIndex(where: { $0.id == id }) else { return }
+        for waiter in self.scopes.remove(at: index).waiting { self.add(waiter) }
+    }
+
+    /// Ends all scopes. Returns `true` if one of them was a savepoint.
+    mutating func closeAll() -> Bool {
+        let open: ArraySlice<Scope> = self.scopes.dropFirst()
+        for scope in open { self.close(scope.id) }
+        return open.contains { !$0.isReadOnly }
+    }
+
+    // MARK: Time
+
+    /// Returns when ``expire(now:)`` next has to look at a request.
+    func nextCheck(of waiter: Waiter, now: NIODeadline) -> NIODeadline {
+        let (sharing, end) = self.deadlines(of: waiter)
+        return sharing > now ? sharing : min(end, now + Self.patience)
+    }
+
+    /// Shares the scopes that hold up requests for nothing, and removes the requests that have timed out.
+    mutating func expire(now: NIODeadline) -> (late: [Completion<Void>], nextCheck: NIODeadline?) {
+        var (late, next): ([Completion<Void>], NIODeadline?) = ([], nil)
+        for home in self.scopes.indices {
+            for waiter in exchange(&self.scopes[home].waiting, with: []) where !waiter.completion.isOver {
+                let (sharing, end) = self.deadlines(of: waiter)
+                if sharing <= now, self.running == 0 {
+                    for index in self.scopes.indices.dropFirst(home + 1) { self.scopes[index].isShared = true }
+                }
+                if end <= now {
+                    late.append(waiter.completion)
+                } else {
+                    self.scopes[home].waiting.append(waiter)
+                    next = min(next ?? .distantFuture, self.nextCheck(of: waiter, now: now))
+                }
+            }
+        }
+        return (late, next)
+    }
+
+    private func deadlines(of waiter: Waiter) -> (sharing: NIODeadline, end: NIODeadline) {
+        let start: NIODeadline = max(waiter.arrival, self.lastMove)
+        return (start + min(Self.patience, .nanoseconds(waiter.timeout.nanoseconds / 2)), start + waiter.timeout)
+    }
+}

@@ -1,0 +1,63 @@
+import Dqlite
+import DqliteFiles
+import DqliteTesting
+import Foundation
+import Synchronization
+import TestSupport
+import Testing
+
+@testable import DqliteEngine
+@testable import DqliteNode
+
+/// A program works whenever its node does (rule 72).
+@Suite(.timeLimit(.minutes(3)), .serialized)
+struct FullDiskProgramTests {
+    /// Makes a node wait for space, and returns when it runs again.
+    private func restart(_ node: DqliteNode) async throws {
+        let member = try #require(node.member.withLock { $0 })
+        member.state.fail(DqliteNodeError(.engine, "cannot continue", FileError(.rename, file: "file", code: ENOSPC)))
+        try await eventually { node.member.withLock { $0 != nil && $0 !== member } }
+    }
+
+    @Test(arguments: [1, 3]) func programUsesItsNodeAgainAfterAWaitForSpace(nodes: Int) async throws {
+        try await DqliteTestCluster.withDatabases(nodes: nodes, migrations: Copies.migrations) { cluster in
+            let database = try cluster.database(UInt64(nodes))
+            for round in 0..<2 {
+                if round == 1 { try await self.restart(database.node) }
+                try await database.write { try await $0.addEvent() }
+                try await cluster.waitUntilEqual()
+                var runs = 0
+                let (count, _) = try await database.withOptimisticTransaction { snapshot, _ in
+                    runs += 1
+                    return try await snapshot.eventCount()
+                }
+                #expect(count == round + 1 && runs == 1)
+            }
+        }
+    }
+
+    /// Does to the open transactions what a write of another client does if the log has no space for it.
+    private func refuseWrite(in database: DqliteDatabase) throws {
+        let engine = try #require(database.node.member.withLock { $0?.engines.engine })
+        for open in engine.state.withLock({ $0.databases.values.map(\.database) }) {
+            _ = open.doomOverlay(.noSpace("no space left for the log"))
+        }
+    }
+
+    @Test(arguments: Route.writing) func closuresSurviveTheRefusedWritesOfOthers(route: Route) async throws {
+        try await route.with(callTimeout: .seconds(5)) { client, database async throws in
+            var refusals = 0
+            func count(_ transaction: DqliteTransaction) async throws -> Int {
+                let rows = try await transaction.query("SELECT zeroblob(9000), pause(1) FROM wide")
+                if refusals > 0 { try self.refuseWrite(in: database) }
+                refusals -= 1
+                do { return try await rows.collect().count } catch { throw ProgramError() }
+            }
+            // The dqlite encoding has no held snapshots, so its read needs a run without a refusal.
+            refusals = route == .dqliteEncoding ? 1 : .max
+            #expect(try await client.read(count) == 300)
+            refusals = 1
+            #expect(try await client.write(count) == 300)
+        }
+    }
+}

@@ -1,0 +1,163 @@
+import Dqlite
+import TestTraits
+import Testing
+
+/// What a caller was told stays true, whatever its closure does (rule 70).
+@Suite(.timeLimit(.minutes(3)), .serialized)
+struct WholeTransactionTests {
+    @Test(.realSockets, arguments: Route.writing) func writeStaysIfItsRowsAreNotRead(route: Route) async throws {
+        try await route.with { client, witness async throws in
+            try await client.write { transaction in
+                let archive: DqliteQuery = "INSERT INTO t SELECT n FROM wide RETURNING n, zeroblob(30000)"
+                for try await _ in try await transaction.query(archive) { break }
+                try await transaction.execute("DELETE FROM wide")
+                _ = try await transaction.query("UPDATE t SET n = -n RETURNING zeroblob(3000)")
+            }
+            #expect(try await witness.numbers() == Array(-300 ... -1))
+        }
+    }
+
+    @Test(arguments: Route.writing) func insertOfManyRowsFailsAsAWhole(route: Route) async throws {
+        try await route.with { client, witness async throws in
+            try await client.write { transaction in
+                try await transaction.add(750)
+                let error = await #expect(throws: DqliteError.self) {
+                    try await transaction.insert(into: "t", columns: ["n"], rows: 0..<2000)
+                }
+                #expect(error?.violatedConstraint == "t.n" && error?.outcome == .notCommitted)
+            }
+            #expect(try await witness.numbers().count == 1)
+        }
+    }
+
+    @Test(arguments: Route.writing) func failedSavepointsSpareOtherTasks(route: Route) async throws {
+        try await route.with { client, witness async throws in
+            try await client.write { transaction in
+                try await inTasks(40) { number in
+                    switch number % 4 {
+                    case 0: try await transaction.add(number)
+                    // The task belongs to the savepoint, whichever value it uses.
+                    case 1: try await transaction.write { _ in try await transaction.add(number) }
+                    case 2: _ = try await transaction.read { try await $0.numbers() }
+                    default: try? await transaction.write { for _ in 1...2 { try await $0.add(number) } }
+                    }
+                }
+            }
+            #expect(try await witness.numbers() == (0..<40).filter { $0 % 4 < 2 })
+        }
+    }
+
+    @Test(arguments: [false, true]) func savepointCanWaitForAnotherTask(fails: Bool) async throws {
+        try await Route.ownNode.with { client, witness async throws in
+            let (start, starter) = AsyncStream.makeStream(of: Void.self)
+            do {
+                try await client.write { transaction in
+                    let other = Task {
+                        for await _ in start {}
+                        try await transaction.write { try await $0.add(1) }
+                    }
+                    try? await transaction.write { savepoint in
+                        starter.finish()
+                        try await other.value
+                        try await savepoint.add(fails ? 1 : 2)
+                    }
+                }
+                #expect(!fails)
+            } catch let error as DqliteError {
+                #expect(fails && error.code == .transactionEnded && !error.canBeRetried)
+            }
+            #expect(try await witness.numbers() == (fails ? [] : [1, 2]))
+        }
+    }
+
+    @Test func halfOfASavepointIsNeverCommitted() async throws {
+        try await Route.ownNode.with { client, witness async throws in
+            let (half, reporter) = AsyncStream.makeStream(of: Void.self)
+            let (rest, starter) = AsyncStream.makeStream(of: Void.self)
+            var task: Task<Void, any Error>?
+            try? await client.write { transaction in
+                task = Task {
+                    try await transaction.write { savepoint in
+                        try await savepoint.add(1)
+                        reporter.finish()
+                        for await _ in rest {}
+                    }
+                }
+                for await _ in half {}
+            }
+            starter.finish()
+            await #expect(throws: DqliteError.self) { try await task?.value }
+            #expect(try await witness.numbers() == [])
+        }
+    }
+
+    @Test func moreTasksThanRequestsShareATransaction() async throws {
+        try await Route.ownNode.with { client, witness async throws in
+            try await client.write { transaction in
+                try await inTasks(1200) {
+                    try await transaction.execute("INSERT INTO t VALUES (\($0) + pause(\($0 == 0 ? 500 : 0)))")
+                }
+            }
+            #expect(try await witness.numbers().count == 1200)
+        }
+    }
+
+    @Test(arguments: Route.writing) func loopOverRowsCanPrepareAndInsert(route: Route) async throws {
+        try await route.with { client, witness async throws in
+            let rows: DqliteQuery = "SELECT n, zeroblob(6000) FROM wide"
+            try await client.write { transaction in
+                for try await number in try await transaction.values(rows, as: Int.self) where number == 1 {
+                    try await transaction.withPreparedStatement("INSERT INTO t VALUES (?)") { try await $0.execute(0) }
+                }
+                for try await number in try await transaction.values(rows, as: Int.self) where number == 1 {
+                    try await transaction.insert(into: "t", columns: ["n"], rows: 1...300)
+                }
+            }
+            #expect(try await witness.numbers() == Array(0...300))
+        }
+    }
+
+    @Test(arguments: Route.writing, [false, true])
+    func interruptedWriteEndsItsTransactionOnce(route: Route, isCanceled: Bool) async throws {
+        try await route.with(callTimeout: .seconds(5)) { client, witness async throws in
+            var runs = 0
+            let error = await #expect(throws: DqliteError.self) {
+                try await client.write { transaction in
+                    runs += 1
+                    try await transaction.add(0)
+                    await self.stop("SELECT n + pause(10) FROM wide", in: transaction, isCanceled: isCanceled)
+                }
+            }
+            #expect(runs == 1 && error?.canBeRetried == false && error?.outcome == .notCommitted)
+            #expect(error?.description.contains("timed out or was canceled") == true)
+            #expect(try await witness.numbers() == [])
+        }
+    }
+
+    @Test(arguments: [Route.ownNode, .socket]) func savepointWithAShortCanceledWriteFailsAlone(route: Route)
+        async throws
+    {
+        try await route.with(callTimeout: .seconds(5)) { client, witness async throws in
+            try await client.withTransaction { transaction in
+                try await transaction.add(0)
+                await self.stop("SELECT n + pause(1) FROM wide", in: transaction, isCanceled: true)
+            }
+            #expect(try await witness.numbers() == [0])
+        }
+    }
+
+    /// Inserts rows in a savepoint, stops that after 50 ms, and ignores the error.
+    private func stop(_ rows: String, in transaction: DqliteTransaction, isCanceled: Bool) async {
+        let options = DqliteCallOptions(timeout: isCanceled ? nil : .milliseconds(50))
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask {
+                _ = try? await transaction.write {
+                    try await $0.execute(DqliteQuery(unsafeSQL: "INSERT INTO t " + rows), options: options)
+                }
+            }
+            guard isCanceled else { return }
+            try? await Task.sleep(for: .milliseconds(50))
+            group.cancelAll()
+        }
+    }
+}
