@@ -304,13 +304,16 @@ let package = Package(
             name: "Crowd", dependencies: ["DqliteClient"], path: "Tests/Harnesses/Support/Crowd",
             swiftSettings: settings),
         .target(
+            name: "UntidyPrograms", dependencies: ["Dqlite", "TestSupport"], path: "Tests/Harnesses/Programs",
+            swiftSettings: settings),
+        .target(
             name: "TortureChecks", dependencies: ["CSQLite", "TestSupport"], path: "Tests/Harnesses/Torture/Checks",
             swiftSettings: settings),
         .executableTarget(
             name: "torture",
             dependencies: [
                 "Dqlite", "DqliteFraming", "DqliteNode", "DqliteProtocol", "DqliteRaft", "NodeProcess", "TestSupport",
-                "Crowd", "TortureChecks",
+                "Crowd", "TortureChecks", "UntidyPrograms",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -344,9 +347,15 @@ let package = Package(
         .testTarget(
             name: "TortureTests",
             dependencies: [
-                "NodeProcess", "TestSupport", "TortureChecks", "torture",
+                "NodeProcess", "TestSupport", "TortureChecks", "UntidyPrograms", "torture",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
+            ],
+            swiftSettings: settings),
+        .testTarget(
+            name: "UntidyProgramTests",
+            dependencies: [
+                "Dqlite", "DqliteTesting", "UntidyPrograms", .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: settings),
         .testTarget(name: "ArchitectureTests", swiftSettings: settings),
