@@ -70,6 +70,11 @@ EXPORT int simulated_fail_disk(int machine, enum call call, int rate) {
     return world->machines[machine].failures[call];
 }
 
+EXPORT int simulated_disk_errors(int machine) {
+    const int *failures = world->machines[machine].failures;
+    return failures[READ] + failures[WRITE] + failures[SYNC];
+}
+
 // MARK: The lock of the data directory
 
 void check_lock(const char *path) {

@@ -16,13 +16,17 @@ package struct Crowd: Sendable {
     private let sources: [any DqliteQueryable]
     private let hold: Duration
     private let timeout: Duration
+    private let sendsScripts: Bool
 
     /// - Parameters:
     ///   - sources: They make the calls in turn.
     ///   - hold: The time for which a call holds the write lock.
-    package init(_ sources: [any DqliteQueryable], hold: Duration = .milliseconds(20), timeout: Duration = .seconds(2))
-    {
-        (self.sources, self.hold, self.timeout) = (sources, hold, timeout)
+    ///   - sendsScripts: Whether every eighth call has two statements instead, each of which needs the lock.
+    package init(
+        _ sources: [any DqliteQueryable], hold: Duration = .milliseconds(20), timeout: Duration = .seconds(2),
+        sendsScripts: Bool = false
+    ) {
+        (self.sources, self.hold, self.timeout, self.sendsScripts) = (sources, hold, timeout, sendsScripts)
     }
 
     /// Begins a call for each number, and returns them in that order when all have ended.
@@ -40,9 +44,15 @@ package struct Crowd: Sendable {
     private func call(_ number: Int) async throws -> Call {
         let start = ContinuousClock.now
         do {
-            try await self.sources[number % self.sources.count].write(timeout: self.timeout) { transaction in
-                try await transaction.execute("INSERT INTO visit VALUES (\(number))")
-                try await Task.sleep(for: self.hold)
+            let source = self.sources[number % self.sources.count]
+            if self.sendsScripts, number.isMultiple(of: 8) {
+                let script = "INSERT INTO visit VALUES (\(number)); INSERT INTO visit VALUES (\(~number))"
+                try await source.execute(DqliteQuery(unsafeSQL: script), options: .init(timeout: self.timeout))
+            } else {
+                try await source.write(timeout: self.timeout) { transaction in
+                    try await transaction.execute("INSERT INTO visit VALUES (\(number))")
+                    try await Task.sleep(for: self.hold)
+                }
             }
             return Call(number: number, duration: .now - start, error: nil)
         } catch let error as DqliteError {

@@ -31,6 +31,8 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case node
         /// A node reports damage although its files are intact.
         case alarm
+        /// A program has met an error for which the run has given no cause, or was told something untrue.
+        case unexplained
     }
 
     package var kind: Kind

@@ -2,6 +2,7 @@ import DqliteClient
 import NodeProcess
 import Synchronization
 import TortureChecks
+import UntidyPrograms
 
 /// Injects the planned faults, and restarts nodes after them.
 final class FaultInjector: Sendable {
@@ -60,7 +61,7 @@ final class FaultInjector: Sendable {
         }
     }
 
-    /// Restarts nodes that exit unexpectedly, until the task is canceled. Reports each exit unless the disk was full.
+    /// Restarts nodes that exit unexpectedly, until the task is canceled. Reports each exit that has no cause.
     func restartExitedNodes() async {
         while !Task.isCancelled {
             for (index, node) in self.nodes.enumerated() {
@@ -76,6 +77,7 @@ final class FaultInjector: Sendable {
     /// Ends all faults: restores disks and connections, and starts all nodes.
     func endAllFaults() async {
         for node in self.nodes { await node.emptyDisk() }
+        self.run.causes.end(.fullDisk, at: self.run.clock.now)
         self.routes.healAll()
         await self.start(Array(self.nodes.indices))
     }
@@ -158,10 +160,13 @@ final class FaultInjector: Sendable {
             await self.waitForReplacement(of: index)
         case .damage(let target, let damage):
             guard let index = nodes(target).first, await self.mayLoseData() else { return }
+            self.run.causes.begin(.damage, at: now)
             let outcome = await self.inject(damage, into: index)
+            self.run.causes.end(.damage, at: self.run.clock.now)
             self.state.withLock { $0.damages[outcome, default: 0] += 1 }
             self.note("node \(index + 1): \(outcome.rawValue)")
         case .disk(let target, let lasting):
+            self.run.causes.begin(.fullDisk, at: now)
             for index in nodes(target) { await self.nodes[index].fillDisk() }
             await pause(lasting)
             for index in nodes(target) { await self.nodes[index].emptyDisk() }

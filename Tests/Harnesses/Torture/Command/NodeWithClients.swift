@@ -6,6 +6,7 @@ import Logging
 import NodeProcess
 import ServiceLifecycle
 import UnixSignals
+import UntidyPrograms
 
 /// `torture node-with-clients`, which runs a node that has clients in the same process. They use no sockets while the
 /// node leads. ``TortureNode`` starts it in place of `dqlite node`.
@@ -97,7 +98,16 @@ struct NodeWithClients: AsyncParsableCommand {
                 clients.append { await client.run(workload, seed: settings.seed, run: run) }
             }
         }
-        if settings.simulation != nil { clients = [Self.untilEndOfWrites(clients, settings, run)] }
+        if let simulation = settings.simulation {
+            let programs = try ProgramClient(
+                [Instance("node \(settings.node + 1)", first)], journal: settings.journal, run: run)
+            let seed = settings.seed &* 47 &+ UInt64(process << 8)
+            let isWorkload = simulation.databases.contains(Schema.database)
+            clients = [Self.untilEndOfWrites(clients, settings, run)]
+            clients.append {
+                await cancelWhenGracefulShutdown { await programs.run(seed: seed, isWorkload: isWorkload) }
+            }
+        }
         if settings.checksReads == true {
             let database = DqliteDatabase(ReadClient.database, on: first)
             let client = try ReadClient(

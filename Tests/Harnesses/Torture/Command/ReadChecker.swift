@@ -1,5 +1,6 @@
 import DqliteClient
 import TortureChecks
+import UntidyPrograms
 
 /// A line in the journals of a ``ReadClient``.
 struct ReadEvent: Codable, Sendable, CustomStringConvertible {
@@ -23,12 +24,26 @@ struct ReadEvent: Codable, Sendable, CustomStringConvertible {
     var version = 0
     /// The copy's token after a successful call.
     var token: DqliteReadToken?
+    /// The causes that would explain a failed call. The journals of earlier releases have none.
+    var causes: Set<Cause>?
 
     var isLocalRead: Bool { if case .localRead = self.action { true } else { false } }
     var isResult: Bool { if case .result = self.action { true } else { false } }
     var isFailedCall: Bool { if case .failedCall = self.action { true } else { false } }
 
     var description: String { "\(self.began.text)–\(self.ended.text) \(self.action), version \(self.version)" }
+}
+
+extension RunState {
+    /// Requires a cause for each failed call of a ``ReadClient``.
+    func requireCauses(in processes: [ReadChecker.Process]) {
+        for process in processes {
+            for event in process.events {
+                guard let causes = event.causes else { continue }
+                self.requireCause(for: Finding("\(process.copy) has \(event)", causes: causes), at: event.ended)
+            }
+        }
+    }
 }
 
 /// Checks the guarantees of local reads and observers.

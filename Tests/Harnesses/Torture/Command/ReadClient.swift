@@ -2,6 +2,7 @@ import Dqlite
 import Foundation
 import NodeProcess
 import TestSupport
+import UntidyPrograms
 
 /// A database in a node's process, or a remote client.
 protocol ReadSource: DqliteQueryable {
@@ -135,7 +136,10 @@ struct ReadClient: Sendable {
                     token: self.source.readToken))
         } catch {
             if Task.isCancelled { return }
-            self.calls.append(ReadEvent(began: began, ended: self.run.clock.now, action: .failedCall("\(error)")))
+            self.calls.append(
+                ReadEvent(
+                    began: began, ended: self.run.clock.now, action: .failedCall("\(error)"),
+                    causes: Cause.all(of: error, onlyReads: action != .write)))
         }
     }
 

@@ -1,6 +1,7 @@
 import DqliteClient
 import Synchronization
 import TortureChecks
+import UntidyPrograms
 
 /// Measures the time since the start of the run.
 struct RunClock: Sendable {
@@ -25,6 +26,8 @@ final class RunState: Sendable {
     let clock: RunClock
     /// The factor by which the pauses of clients are longer than usual.
     let pace: Int
+    /// The faults so far. Only the process that injects them knows them.
+    let causes = CauseLog()
     private let state = Mutex(State())
     private let counter: Atomic<Int>
 
@@ -77,6 +80,12 @@ final class RunState: Sendable {
     func checkForUnverifiedPage(_ error: any Error) {
         guard (error as? DqliteError)?.server?.message == "database disk image is malformed" else { return }
         self.report(Violation(.divergence, "SQLite has found a malformed page"))
+    }
+
+    /// Reports a finding, unless the run had given one of its causes at that time.
+    func requireCause(for finding: Finding, at time: Duration) {
+        guard !self.causes.hasAny(of: finding.causes, at: time) else { return }
+        self.report(Violation(.unexplained, "at \(time.text), \(finding)"))
     }
 
     func countBackup() { self.state.withLock { $0.backups += 1 } }

@@ -40,7 +40,7 @@ actor TortureNode {
     private var process: ChildProcess?
     /// The last process that was asked to stop.
     private var stopping: ChildProcess?
-    /// Whether the node's disk is full. In that case, the node may exit with an error.
+    /// Whether the node's disk is full.
     private var isDiskFull = false
     /// Whether the next process is told that its directory was restored.
     private var isRestored = false
@@ -154,8 +154,14 @@ actor TortureNode {
             // Another fault may have ended it. With a full disk, the node may be unable to start.
             guard self.process === process else { return }
             self.process = nil
-            if !self.isDiskFull || error.isTimeout { throw error }
+            if !self.lackedSpaceToStart(process) { throw error }
         }
+    }
+
+    /// Returns `true` if a full disk explains the end of a process. A node that has started must wait for space, and no
+    /// node may crash.
+    private func lackedSpaceToStart(_ process: ChildProcess) -> Bool {
+        self.isDiskFull && process.readyLine == nil && process.status.map { $0 & 0x7f } == 0
     }
 
     private var logText: String { (try? String(contentsOfFile: self.log, encoding: .utf8)) ?? "" }
@@ -260,7 +266,7 @@ actor TortureNode {
             try await process.stop()
         } catch {
             // Another fault may have killed the process in the meantime.
-            if self.stopping === process, !self.isDiskFull || error.isTimeout { throw error }
+            if self.stopping === process, !self.lackedSpaceToStart(process) { throw error }
         }
     }
 
@@ -284,12 +290,13 @@ actor TortureNode {
 
     /// Checks whether the process has exited unexpectedly. If so, the node can be started again.
     ///
-    /// - Returns: A description of the exit, an empty string if the disk was full, or `nil` if the process is still
-    ///   running or was stopped on purpose.
+    /// - Returns: A description of the exit, an empty string if the node had no space to start, or `nil` if the process
+    ///   is still running or was stopped on purpose.
     func unexpectedExit() -> String? {
         guard let process = self.process, let status = process.status else { return nil }
         self.process = nil
-        return self.isDiskFull ? "" : process.failure("exited unexpectedly (\(exitDescription(status)))").description
+        if self.lackedSpaceToStart(process) { return "" }
+        return process.failure("exited unexpectedly (\(exitDescription(status)))").description
     }
 }
 

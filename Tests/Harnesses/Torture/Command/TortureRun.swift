@@ -181,6 +181,7 @@ struct TortureRun {
             printLine("The final reads ended \((self.run.clock.now - healed).text) after the last fault")
             await backups?.finish()
             if let reads, let endOfReads { readChecker = try await reads.checker(endOfReads) }
+            if settings.released == nil { self.run.requireCauses(in: readChecker?.processes ?? []) }
             // With the defect, the copies never become equal.
             if settings.hasPlantedDefect { return }
             let databases = self.workloads.map(\.database) + (reads == nil ? [] : [ReadClient.database])

@@ -4,6 +4,7 @@ import NodeProcess
 import Synchronization
 import TestSupport
 import TortureChecks
+import UntidyPrograms
 
 /// Sends plans through a session or a client, and records the units.
 final class SQLSender: Sendable {
@@ -261,8 +262,8 @@ final class SQLSender: Sendable {
         }
     }
 
-    /// The codes with which a node declines a request without saying anything about the data. All others must be
-    /// those of plain SQLite.
+    /// The codes with which a node declines a request without saying anything about the data. Each needs a cause.
+    /// All others must be those of plain SQLite.
     private static let refusals: Set<UInt64> = [4, 5, 7, 9, 10, 11, 13, 14, 516, 517, 1100, 1101]
 
     func response(for error: any Error, timeout: Duration?) -> SQLResponse {
@@ -286,6 +287,12 @@ final class SQLSender: Sendable {
             return .error(code: -1, message: String(reflecting: error), outcome)
         case .connectionClosed: self.state.withLock { $0.isBroken = true }
         default: break
+        }
+        // The sender itself cancels calls, and lets deferred transactions conflict.
+        let causes = Cause.all(of: error)
+        if causes.isDisjoint(with: [.cancellation, .deferredLock]), server?.message.contains(": interrupted") != true {
+            let finding = Finding("generated SQL fails with \(String(reflecting: error))", causes: causes)
+            self.round.run.requireCause(for: finding, at: self.now)
         }
         let isLate = error.code == .deadlineExceeded && timeout ?? .zero >= .seconds(1)
         let endsSession = [4, 13].contains(server?.extendedResultCode)

@@ -13,6 +13,8 @@ struct SeedResult: Codable, Equatable {
     var responses = 0
     var time = Duration.zero
     var digest: UInt64 = 0
+    /// Whether the run has ended before its last checks, because its damage needs an operator.
+    var isEarly = false
 
     func save(in directory: String) { try? JSONEncoder().encode(self).write(to: URL(filePath: directory + "/result")) }
 
@@ -130,6 +132,7 @@ struct Simulate: AsyncParsableCommand {
                 let faults = result.faults.values.reduce(0, +)
                 printLine(
                     "Seed \(seed): no violation in \(result.time.text) with \(faults) faults, digest \(result.digest)")
+                if result.isEarly { printLine("It has ended before its last checks, because it needs an operator.") }
                 return true
             }
             failures += 1

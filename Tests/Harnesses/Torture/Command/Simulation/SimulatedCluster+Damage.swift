@@ -3,6 +3,7 @@ import Foundation
 import NodeProcess
 import TestSupport
 import TortureChecks
+import UntidyPrograms
 
 /// Faults and operations that cost the cluster a copy. Each begins only when all copies are intact, as other faults
 /// continue.
@@ -63,6 +64,7 @@ extension SimulatedCluster {
             self.machines[number]!.lacksLogFile = false
             self.machines[number]!.mayReplaceData = self.wasDamagedBeforeVersion4
         }
+        self.run.causes.end(.damage, at: self.run.clock.now)
         // A checkpoint may have overwritten a damaged page before anything read it.
         (self.guardedDatabases, self.abandonedDatabases, self.spoiledFiles) = ([], [], [])
         let voters = status.members.filter { $0.role == .voter }.map { Int($0.id) }.shuffled(using: &random)
@@ -79,6 +81,7 @@ extension SimulatedCluster {
         case .damage(_, let damage): self.damage(number, damage)
         case .failingReads(_, let count, let lasting):
             // The node takes a file that it cannot read for damaged.
+            self.run.causes.begin(.damage, at: self.run.clock.now)
             self.machines[number]!.mayRaiseAlarm = true
             self.machines[number]!.mayReplaceData = true
             self.losses += 1
@@ -107,6 +110,7 @@ extension SimulatedCluster {
         var change = FileDamage(damage, to: path, olderCopy: "", database: database)
         guard let description = try? change.apply() else { return }
         self.trace("node \(number) is damaged: \(description)")
+        self.run.causes.begin(.damage, at: self.run.clock.now)
         self.machines[number]!.mayRaiseAlarm = true
         if change.targets.contains(where: { $0 == "/identity" || $0.hasPrefix("/log") }) {
             self.machines[number]!.mayReplaceData = true

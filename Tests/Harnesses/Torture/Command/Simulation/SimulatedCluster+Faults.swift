@@ -3,6 +3,7 @@ import Foundation
 import NodeProcess
 import TestSupport
 import TortureChecks
+import UntidyPrograms
 
 /// Faults that destroy no durable data.
 extension SimulatedCluster {
@@ -114,12 +115,15 @@ extension SimulatedCluster {
         for number in numbers {
             failures -= SimulatedSystem.fail(call, of: number, oneIn: count)
             self.machines[number]!.diskErrors += 1
-            self.machines[number]!.hadDiskErrors = true
         }
+        self.run.causes.begin(.diskError, at: self.run.clock.now)
         await pause(lasting)
         for number in numbers {
             failures += SimulatedSystem.fail(call, of: number, oneIn: 0)
             self.machines[number]!.diskErrors -= 1
+        }
+        if self.machines.values.allSatisfy({ $0.diskErrors == 0 }) {
+            self.run.causes.end(.diskError, at: self.run.clock.now)
         }
         self.count(call == .read ? .failedRead : call == .write ? .failedWrite : .failedSync, failures)
         return failures > 0
@@ -144,11 +148,13 @@ extension SimulatedCluster {
 
     func fillDisk(of number: Int, leaving space: Int) {
         SimulatedSystem.limitDisk(of: number, toFree: space)
+        self.run.causes.begin(.fullDisk, at: self.run.clock.now)
         self.machines[number]!.hasFullDisk = true
         self.machines[number]!.hadFullDisk = true
     }
 
     func restoreDisks() {
+        self.run.causes.end(.fullDisk, at: self.run.clock.now)
         for number in Self.numbers {
             SimulatedSystem.limitDisk(of: number, toFree: nil)
             SimulatedSystem.fail(.copyOnWrite, of: number, oneIn: 0)

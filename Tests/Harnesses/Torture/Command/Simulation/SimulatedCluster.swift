@@ -22,8 +22,8 @@ actor SimulatedCluster {
         var hasRun = false
         /// The number of faults that let calls of its disk fail.
         var diskErrors = 0
-        /// Whether calls of its disk may have failed since the process started.
-        var hadDiskErrors = false
+        /// The number of calls of its disk that have failed, and the time of the last one in the current process.
+        var failedCalls: (count: Int, last: Duration?) = (0, nil)
         var isStopping = false
         /// Whether its files may be damaged.
         var mayRaiseAlarm = false
@@ -139,13 +139,17 @@ actor SimulatedCluster {
 
     /// Forgets a process that has ended, and reports it unless a fault explains that.
     private func collect(_ number: Int) {
+        let (errors, now) = (SimulatedSystem.diskErrors(of: number), self.run.clock.now)
+        if errors != self.machines[number]!.failedCalls.count { self.machines[number]!.failedCalls = (errors, now) }
         guard let machine = self.machines[number], let status = machine.process?.status else { return }
         self.machines[number]!.process = nil
         self.readLog(of: number)
         self.trace("node \(number) ends with \(exitDescription(status))")
         // A program that is just starting has no handler for the signal yet.
         if status == SIGTERM, machine.isStopping { return }
-        let mayFail = machine.hadDiskErrors || machine.hadFullDisk && !self.machines[number]!.hasRun
+        // A pause and a hanging disk can each delay the end.
+        let hadDiskError = machine.failedCalls.last.map { now - $0 < self.plan.longestFault * 2 + .seconds(30) } == true
+        let mayFail = hadDiskError || machine.hadFullDisk && !self.machines[number]!.hasRun
         guard status == 0 ? !machine.isStopping : status & 0x7f != 0 || !mayFail else { return }
         let lines = ((try? String(contentsOfFile: machine.log, encoding: .utf8)) ?? "").split(separator: "\n")
         self.report(.node, "node \(number) ended with \(exitDescription(status)) after: \(lines.last ?? "")")
@@ -171,7 +175,7 @@ actor SimulatedCluster {
         machine.starts += 1
         machine.hasClients = version != nil || self.random.chance(75)
         (machine.hadFullDisk, machine.isStopping, machine.lacksLogFile) = (machine.hasFullDisk, false, false)
-        machine.hadDiskErrors = machine.diskErrors > 0
+        machine.failedCalls.last = nil
         machine.hasRun = ["damaged-moving", "damaged", "installing"].contains {
             FileManager.default.fileExists(atPath: "\(disk)/data/\($0)")
         }

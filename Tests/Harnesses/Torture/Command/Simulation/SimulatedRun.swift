@@ -4,6 +4,7 @@ import Foundation
 import NodeProcess
 import TestSupport
 import TortureChecks
+import UntidyPrograms
 
 /// The course of one seed: a cluster forms, suffers faults while clients use it, and must then recover.
 struct SimulatedRun: Sendable {
@@ -15,7 +16,7 @@ struct SimulatedRun: Sendable {
     let cluster: SimulatedCluster
     private let seed: UInt64
     private let workloads: [any Workload]
-    private let files: ReadFiles
+    let files: ReadFiles
     var run: RunState { self.cluster.run }
 
     init(seed: UInt64, duration: Duration?, directory: String) throws {
@@ -35,6 +36,7 @@ struct SimulatedRun: Sendable {
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { await client.run() }
             group.addTask { try await self.cluster.supervise() }
+            group.addTask { try await self.runRemotePrograms(seed: self.seed &* 47) }
             group.addTask { try await self.proceed(client) }
             try await group.next()
             // Nothing needs an orderly end, and a broken cluster might not allow one.
@@ -42,7 +44,7 @@ struct SimulatedRun: Sendable {
         }
     }
 
-    private func finish() async -> Never {
+    private func finish(isEarly: Bool = false) async -> Never {
         let (situations, faults) = await (self.cluster.situations, self.cluster.faults)
         for number in SimulatedCluster.numbers { await self.cluster.kill(number) }
         for violation in self.run.violations.dropFirst() { self.cluster.trace("further violation: \(violation)") }
@@ -50,7 +52,7 @@ struct SimulatedRun: Sendable {
         SeedResult(
             violation: self.run.violations.first?.description.replacing(self.cluster.directory, with: ""),
             situations: counts, faults: Dictionary(uniqueKeysWithValues: faults.map { ($0.rawValue, $1) }),
-            responses: self.run.responses, time: self.run.clock.now, digest: SimulatedSystem.digest
+            responses: self.run.responses, time: self.run.clock.now, digest: SimulatedSystem.digest, isEarly: isEarly
         ).save(in: self.cluster.directory)
         exit(0)
     }
@@ -113,13 +115,18 @@ struct SimulatedRun: Sendable {
             try await self.surviveBadDaysOfBackup(client, after: &last, &random)
         }
         try await self.checkContinuousBackup(upTo: last)
+        if plan.ordeals.contains(.badDaysOfBackup) { await self.requireRecovery() }
+        // Any earlier, these writes could wake an observer or a backup that is stuck.
+        try await self.examinePrograms()
         if plan.ordeals.contains(.fullDisks) {
             try await self.surviveFullDisks(client, &random)
             await self.requireRecovery()
+            try await self.examinePrograms()
         }
         if plan.ordeals.contains(.lostDatabase), await self.cluster.repairsSingleDatabases {
             try await self.surviveLossOfDatabase(client, &random)
             await self.requireRecovery()
+            try await self.examinePrograms()
         }
         if plan.ordeals.contains(.lossOfOthers) { try await self.surviveLossOfOthers(client, &random) }
     }
@@ -145,7 +152,10 @@ struct SimulatedRun: Sendable {
             guard let flaw = try await self.cluster.flaw() else { return }
             if await self.cluster.mayNeedOperator, self.run.clock.now > end {
                 self.cluster.trace("the run ends, because the damage needs an operator: \(flaw)")
-                await self.finish()
+                let finding = Finding("the cluster needs an operator: \(flaw)", causes: [.damage])
+                self.run.requireCause(for: finding, at: self.run.clock.now)
+                try await self.judgeFindings()
+                await self.finish(isEarly: true)
             }
             throw HarnessFailure(flaw)
         }
@@ -196,7 +206,7 @@ struct SimulatedRun: Sendable {
     /// Overloads a database in phases, until the faults end.
     private func overload(_ database: DqliteClient) async throws {
         await self.require("crowd.db cannot be created") { try await database.execute(Crowd.schema) }
-        let crowd = Crowd([database])
+        let crowd = Crowd([database], sendsScripts: true)
         var calls: [Crowd.Call] = []
         while !self.run.isOver {
             calls += try await crowd.run(calls.count..<calls.count + 500, interval: .milliseconds(8))
@@ -253,13 +263,14 @@ struct SimulatedRun: Sendable {
             return ReadChecker.Process(
                 copy: files.journal, events: try paths.flatMap { try Journal.entries(ReadEvent.self, path: $0) })
         }
+        self.run.requireCauses(in: processes)
         let checker = ReadChecker(
             copies: [self.files.journal], processes: processes, final: (0, .zero),
             clockError: self.cluster.plan.clockError)
         for violation in checker.check() { self.run.report(violation) }
     }
 
-    private var journals: [String] {
+    var journals: [String] {
         get async { await self.cluster.machines.sorted { $0.key < $1.key }.flatMap(\.value.journals) }
     }
 

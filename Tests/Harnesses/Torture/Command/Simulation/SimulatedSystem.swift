@@ -94,6 +94,11 @@ enum SimulatedSystem {
         return Int(fail(CInt(machine), call.rawValue, CInt(count)))
     }
 
+    /// Returns the number of reads, writes, and syncs that have failed so far, except for lack of space.
+    static func diskErrors(of machine: Int) -> Int { Int(Self.readDiskErrors(CInt(machine))) }
+
+    private static let readDiskErrors: @Sendable @convention(c) (CInt) -> CInt = Self.function("simulated_disk_errors")
+
     /// Takes back each change of a name that is not durable with a chance, and makes the others durable.
     ///
     /// - Returns: The number of changes that were taken back.

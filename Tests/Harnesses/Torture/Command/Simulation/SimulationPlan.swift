@@ -6,7 +6,7 @@ import TortureChecks
 /// Most seeds are dense: a few workloads meet many short faults of a few kinds. Some end with one ordeal. The others
 /// are long, and have all workloads, because only they reach the long timers.
 struct SimulationPlan: Sendable {
-    enum Load: String, CaseIterable { case list, bank, set, reads, sql, tenants, sessions, marks, ledger }
+    enum Load: String, CaseIterable { case list, bank, set, reads, sql, tenants, sessions, marks, ledger, programs }
 
     /// Faults that do not end by themselves, or that need a whole cluster for several steps.
     enum Ordeal: CaseIterable {

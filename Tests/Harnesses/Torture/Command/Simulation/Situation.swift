@@ -8,7 +8,7 @@ enum Situation: String, CaseIterable, Sendable {
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
     case smallDisks, lossOfLargeDisk, snapshotWithLostDatabase
     case ambiguousTime, lastWholeState, fullStorage, orderlyStop
-    case lostUnsyncedName, failedRead, failedWrite, failedSync, faultAfterMessage
+    case lostUnsyncedName, failedRead, failedWrite, failedSync, faultAfterMessage, examinedProcess
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
