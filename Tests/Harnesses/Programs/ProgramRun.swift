@@ -43,9 +43,12 @@ final class ProgramRun: Sendable {
     func perform() async {
         let (insert, own) = (Step.insert(.statement), Step.on(.database, self.program.steps.map(Step.ignore)))
         let tidy = Step.on(.witness, [.timeout(.seconds(30), .closure(.write, [insert]))])
-        let steps = [.children([own, tidy]), insert, .on(.witness, [insert])]
+        let plain = [Step.ignore(insert), .on(.witness, [insert])]
         await withTaskGroup(of: Void.self) { group in
-            group.addTask { for step in steps { try? await self.root.perform(step) } }
+            group.addTask {
+                try? await self.root.perform([.ignore(.children([own, tidy]))] + plain)
+                if self.ledgerOfTenant.value.hasWrites { try? await self.root.perform(.on(.tenant, plain)) }
+            }
             group.addTask { await self.awaitHang() }
             await group.next()
             group.cancelAll()
