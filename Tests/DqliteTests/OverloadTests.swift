@@ -100,9 +100,10 @@ struct OverloadTests {
                     }
                 }
             }
-            // Up to 64 calls are on their way at a time, in different sessions.
+            // Up to 64 calls are on their way at a time, in different sessions, so none can overtake more. A call whose
+            // thread is descheduled can fall behind any number of others.
             let numbers = try await database.values("SELECT number FROM arrival", as: Int.self).collect()
-            #expect(numbers.count == 300 && numbers.enumerated().allSatisfy { abs($0 - $1) < 64 })
+            #expect(numbers.count == 300 && numbers.enumerated().allSatisfy { $1 - $0 < 64 })
         }
     }
 }
