@@ -102,4 +102,17 @@ struct ResultCheckTests {
             #expect(try await due.next() == [1])
         }
     }
+
+    @Test func commitBetweenAParameterAndItsQueryIsSeen() async throws {
+        try await Route.ownNode.with { client, _ async throws in
+            let now = Atomic(0)
+            let due = client.observe { snapshot in
+                let time = now.exchange(1, ordering: .relaxed)
+                if time == 0 { try await client.add(1) }
+                return try await snapshot.values("SELECT n FROM t WHERE n <= \(time)", as: Int.self).collect()
+            }
+            let rows = try await due.first { !$0.isEmpty }
+            #expect(rows == [1])
+        }
+    }
 }

@@ -67,7 +67,7 @@ public final class DqliteSnapshot: DqliteQueryable {
         own.sendsSQLUnchanged = options.sendsSQLUnchanged ?? own.sendsSQLUnchanged
         (own.timeout, own.includesDeclaredTypes) = (options.timeout ?? own.timeout, options.includesDeclaredTypes)
         if let transaction { return try await Self.query(query, in: transaction, own, file, line) }
-        own.context.holdsSnapshot = true
+        (own.context.holdsSnapshot, own.context.isMeasured) = (true, options.context.isMeasured)
         var hasher = Hasher()
         hasher.combine(query)
         defer { self.summary.withLock { $0?.digest &+= hasher.finalize() } }

@@ -141,7 +141,16 @@ final class Observer<Value> {
         options.sendsSQLUnchanged = self.observation.options.sendsSQLUnchanged
         let snapshot = DqliteSnapshot(on: session, options: options) { [client] in client.awaitsDefinition($0) }
         let start = self.client.now
-        let result = await Turns.holding { try await self.observation.body(snapshot) }
+        let result = await Turns.holding {
+            // The node collects changes from the first query on. A commit just before it could have a row that the
+            // parameters exclude, because the closure has computed them earlier still.
+            if !self.observation.hasFixedQueries {
+                _ = try await snapshot.query(
+                    "SELECT 1 WHERE 0", options: .defaults.measured, file: self.observation.file,
+                    line: self.observation.line)
+            }
+            return try await self.observation.body(snapshot)
+        }
         let summary = snapshot.end()
         try Task.checkCancellation()
         if let reason = summary.interruption {
