@@ -132,7 +132,7 @@ struct CallContext: Hashable, Sendable {
     var isMeasured = false
 }
 
-/// What the closure of a transaction may do, and where.
+/// The rights of a transaction's closure, and where it runs.
 enum TransactionKind: Hashable, Sendable {
     case write
     /// It only reads, and runs on the leader.

@@ -1,4 +1,5 @@
 import DqliteProtocol
+import Synchronization
 
 extension DqliteQueryable {
     /// Runs `body` on the leader, in a transaction that cannot write. Prefer ``read(timeout:file:line:_:)``, unless
@@ -33,16 +34,17 @@ extension DqliteTransaction {
         _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         guard self.snapshot == nil, self.state.snapshot == nil else { return try await body(self) }
-        if !self.ownsSession {
+        if !self.ownsSession, self.state.readOnlyClosures.load(ordering: .relaxed) == 0 {
             let query: DqliteQuery = DqliteQuery(unsafeSQL: "PRAGMA query_only", isReadOnly: true)
             let isOn: Bool = try await self.value(query, options: .defaults.measured, file: file, line: line)
             if isOn { return try await body(self) }
         }
+        self.state.readOnlyClosures.add(1, ordering: .relaxed)
         let result: Result<Value, any Error> = await Result.of {
             try await self.setQueryOnly(true, file, line)
             return try await body(self)
         }
-        if !self.ownsSession {
+        if !self.ownsSession, self.state.readOnlyClosures.subtract(1, ordering: .relaxed).newValue == 0 {
             // The session must not stay in use without the right to write.
             do { try await self.setQueryOnly(false, file, line) } catch { await self.connection.close() }
         }

@@ -36,6 +36,8 @@ final class TransactionState: Sendable {
     let snapshot: ReadFreshness?
     /// Whether BEGIN has failed while the closure was already running.
     let hasFailedToBegin = Atomic(false)
+    /// The number of closures that need `query_only`. Those of different tasks can end in any order.
+    let readOnlyClosures: Atomic<Int> = Atomic(0)
     private let state = Mutex(State())
 
     init(on link: ConnectionLink, options: DqliteCallOptions = .defaults, snapshot: ReadFreshness? = nil) {

@@ -1,8 +1,10 @@
 import Dqlite
+import Synchronization
+import TestSupport
 import TestTraits
 import Testing
 
-/// What a caller was told stays true, whatever its closure does (rule 70).
+/// An outcome stays true, whatever the closure does afterwards (rule 70).
 @Suite(.timeLimit(.minutes(3)), .serialized)
 struct WholeTransactionTests {
     @Test(.realSockets, arguments: Route.writing) func writeStaysIfItsRowsAreNotRead(route: Route) async throws {
@@ -67,6 +69,26 @@ struct WholeTransactionTests {
                 #expect(fails && error.code == .transactionEnded && !error.canBeRetried)
             }
             #expect(try await witness.numbers() == (fails ? [] : [1, 2]))
+        }
+    }
+
+    @Test func nestedReadThatOutlastsAnotherStillCannotWrite() async throws {
+        try await Route.ownNode.with { client, witness async throws in
+            let begun = Atomic(0)
+            let ended = Atomic(0)
+            try await client.write { transaction in
+                try await inTasks(2) { _ in
+                    try await transaction.read { nested in
+                        let earlier = begun.add(1, ordering: .relaxed).oldValue
+                        try await eventually { begun.load(ordering: .relaxed) == 2 }
+                        try await eventually { ended.load(ordering: .relaxed) == earlier }
+                        if earlier == 1 { try? await nested.add(1) }
+                    }
+                    ended.add(1, ordering: .relaxed)
+                }
+                try await transaction.add(2)
+            }
+            #expect(try await witness.numbers() == [2])
         }
     }
 
