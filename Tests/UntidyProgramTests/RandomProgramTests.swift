@@ -25,9 +25,10 @@ import UntidyPrograms
         ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) }
     }
 
-    private func withChecker(_ body: (inout ProgramChecker, Findings) async -> Void) async throws {
+    private func withChecker(callTimeout: Int = 5, _ body: (inout ProgramChecker, Findings) async -> Void) async throws
+    {
         // The load of the machine must cause neither a timeout nor an election.
-        let timeout = Duration.seconds(isTimeSimulated ? 5 : 60)
+        let timeout = Duration.seconds(isTimeSimulated ? callTimeout : 60)
         let configure: @Sendable (inout DqliteConfiguration) -> Void = {
             ($0.callTimeout, $0.client.probeTimeout, $0.client.livenessTimeout) = (timeout, timeout, timeout)
             $0.node.consensus.heartbeatInterval = .milliseconds(250)
@@ -87,7 +88,7 @@ import UntidyPrograms
     }
 
     @Test func burstAndLongWaitSucceedOnAFollower() async throws {
-        try await self.withChecker { checker, findings in
+        try await self.withChecker(callTimeout: 3) { checker, findings in
             await checker.check(.burst, on: 1)
             if isTimeSimulated { await checker.check(.longWait, on: 1) }
             findings.expectNone(after: "both programs")

@@ -41,9 +41,9 @@ package struct Program: Sendable, CustomStringConvertible {
         return Program("a burst", [.timeout(.seconds(100), .children(Array(repeating: read, count: 300)))])
     }
 
-    /// Two `write` closures, of which one waits for the lock for longer than the default timeout.
+    /// Two `write` closures, of which one waits for the lock for four seconds.
     package static var longWait: Program {
-        let write = Step.closure(.write, [.insert(.statement), .work(.milliseconds(5500))])
+        let write = Step.closure(.write, [.insert(.statement), .work(.seconds(4))])
         return Program("a long wait", [.timeout(.seconds(100), .children([write, write]))])
     }
 }
