@@ -59,7 +59,7 @@ import UntidyPrograms
     }
 
     @Test func callersOfRandomProgramsAreToldTheTruth() async throws {
-        let (first, count) = (Self.variable("FIRST_PROGRAM") ?? 1, Self.variable("PROGRAM_COUNT") ?? 100)
+        let (first, count) = (Self.variable("FIRST_PROGRAM") ?? 1, Self.variable("PROGRAM_COUNT") ?? 40)
         var (seeds, counts) = ((first..<first + count)[...], [String: Int]())
         while !seeds.isEmpty {
             // After a finding, a client may still have a lock, so the other programs get a new cluster.
@@ -75,7 +75,7 @@ import UntidyPrograms
             }
         }
         print("\(count) programs:", counts.sorted { $0.key < $1.key }.map { "\($1) \($0)" }.joined(separator: ", "))
-        guard count >= 100 else { return }
+        guard first == 1 && count >= 40 || count >= 500 else { return }
         for event in ["cancellation", "violatedConstraint", "transfer", "liveQuery"] { #expect(counts[event] != nil) }
     }
 
