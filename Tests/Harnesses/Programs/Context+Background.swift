@@ -7,11 +7,11 @@ extension Context {
         guard self.instance.encoding == .protobuf else { return }
         let (id, mark) = (self.run.id, self.begin("the write for a live query", rows: 1))
         // Like the time of day, this parameter changes without any commit.
-        let due = Shared(-1)
+        let due = Shared(0)
         let observation =
             computesParameter
-            ? self.instance.observe { Schema.count(run: id, mark: due.value) }
-            : self.instance.observe(Schema.count(run: id, mark: mark))
+            ? self.instance.observe { Schema.count(run: id, mark: mark, due: due.value) }
+            : self.instance.observe(Schema.count(run: id, mark: mark, due: 1))
         let (results, result) = AsyncStream.makeStream(of: Void.self)
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
@@ -27,7 +27,7 @@ extension Context {
             for await _ in results { break }
             // Meanwhile, the live query usually begins its wait on the node.
             try await self.perform(.work(.milliseconds(50)))
-            due.update { $0 = mark }
+            due.update { $0 = 1 }
             try await self.ofWitness.insert(.statement, rows: 1, violates: false, mark: mark)
             try await group.next()
         }

@@ -33,8 +33,9 @@ package enum Schema {
         "INSERT INTO mark SELECT \(run), \(mark), n\(violates ? " % \(rows)" : "") FROM number WHERE n <= \(rows)"
     }
 
-    static func count(run: Int, mark: Int) -> DqliteQuery {
-        "SELECT count(*) FROM mark WHERE run = \(run) AND mark = \(mark)"
+    /// The query reads the same pages for any value of `due`, because only a change of its pages wakes a live query.
+    static func count(run: Int, mark: Int, due: Int) -> DqliteQuery {
+        "SELECT count(*) FROM mark WHERE run = \(run) AND mark = \(mark) AND n <= \(due)"
     }
 
     static func counts(run: Int) -> DqliteQuery { "SELECT mark, count(*) FROM mark WHERE run = \(run) GROUP BY mark" }
