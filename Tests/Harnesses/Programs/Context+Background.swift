@@ -2,29 +2,38 @@ import Dqlite
 
 /// Live queries, and work on the leader.
 extension Context {
-    /// Lets the witness write after the first result of a live query, and waits for a result with that write.
+    /// Lets the witness write once a live query has begun, and waits for a result with that write.
     func observeWrite(computesParameter: Bool) async throws {
         guard self.instance.encoding == .protobuf else { return }
         let (id, mark) = (self.run.id, self.begin("the write for a live query", rows: 1))
         // Like the time of day, this parameter changes without any commit.
         let due = Shared(0)
+        let (starts, start) = AsyncStream.makeStream(of: Void.self)
+        let compute: @Sendable () async throws -> DqliteQuery = {
+            let now = due.value
+            // In some programs, the write comes between the parameter and its query.
+            if now == 0, id % 3 == 2 {
+                start.yield()
+                try await self.perform(.work(.milliseconds(100)))
+            }
+            return Schema.count(run: id, mark: mark, due: now)
+        }
         let observation =
             computesParameter
-            ? self.instance.observe { Schema.count(run: id, mark: mark, due: due.value) }
+            ? self.instance.observe(computing: compute)
             : self.instance.observe(Schema.count(run: id, mark: mark, due: 1))
-        let (results, result) = AsyncStream.makeStream(of: Void.self)
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
-                defer { result.finish() }
+                defer { start.finish() }
                 try await self.call("a live query") {
                     for try await rows in observation {
                         if try rows.first?.decode(Int.self) == 1 { return self.run.count("liveQuery") }
-                        result.yield()
+                        start.yield()
                     }
                     self.require([.cancellation, .outage], for: "a live query ends")
                 }
             }
-            for await _ in results { break }
+            for await _ in starts { break }
             // Meanwhile, the live query usually begins its wait on the node.
             try await self.perform(.work(.milliseconds(50)))
             due.update { $0 = 1 }

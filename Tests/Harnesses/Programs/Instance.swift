@@ -37,7 +37,8 @@ package struct Instance: Sendable {
         self.database?.observe(query) ?? self.client.observe(query)
     }
 
-    func observe(computing query: @escaping @Sendable () -> DqliteQuery) -> DqliteObservation<[DqliteRow]> {
+    func observe(computing query: @escaping @Sendable () async throws -> DqliteQuery) -> DqliteObservation<[DqliteRow]>
+    {
         let body: @Sendable (DqliteSnapshot) async throws -> [DqliteRow] = { try await $0.query(query()).collect() }
         return self.database?.observe(body) ?? self.client.observe(body)
     }
