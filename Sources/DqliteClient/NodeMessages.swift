@@ -21,6 +21,9 @@ extension DqliteError.ServerInfo {
     /// Returns `true` if SQLite has missed one of these definitions. Older nodes say that in no other way.
     func misses(_ definitions: any OwnDefinitions) -> Bool { definitions.has(missingIn: self.message) }
 
+    /// Whether the node says that the error has ended the transaction. The dqlite encoding has no field for that.
+    var reportsRollback: Bool { self.message.hasSuffix("; the transaction was rolled back") }
+
     var causeInMessage: DqliteError.Cause? {
         let (message, isDenied) = (self.message, self.extendedResultCode == FailureCode.notAuthorized)
         if message == FailureResponse.unknownRequestMessage { return .unknownRequest }

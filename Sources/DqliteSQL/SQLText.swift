@@ -107,6 +107,24 @@ package enum SQLText {
             && (self.contains("PRAGMA", in: sql) || sql.lowercased().contains("temp"))
     }
 
+    /// Returns `true` if the first statement calls a function that describes the earlier statements of its session.
+    package static func readsEarlierChanges(_ sql: String) -> Bool {
+        let names: [StaticString] = ["LAST_INSERT_ROWID", "CHANGES", "TOTAL_CHANGES"]
+        return self.withBytes(of: sql) { sql in
+            // A trigger, a view, or a default calls the function later.
+            guard let first = self.first(in: sql), !first.isWord("CREATE", in: sql) else { return false }
+            for token in SQLTokens(sql, from: first.range.upperBound) {
+                if token.kind == .semicolon || token.isWord("RETURNING", in: sql) { break }
+                guard names.contains(where: { token.isWord($0, in: sql) }) else { continue }
+                var rest: SQLTokens = SQLTokens(sql, from: token.range.upperBound)
+                if rest.next()?.isSymbol("(", in: sql) == true, rest.next()?.isSymbol(")", in: sql) == true {
+                    return true
+                }
+            }
+            return false
+        }
+    }
+
     private static func hasStatement(_ keyword: StaticString, or other: StaticString, in sql: String) -> Bool {
         self.withBytes(of: sql) { sql in
             func matches(_ first: SQLToken) -> Bool { first.isWord(keyword, in: sql) || first.isWord(other, in: sql) }

@@ -44,14 +44,13 @@ import Testing
     }
 
     @Test func earlierStatementsMayBeCommittedAfterFailure() throws {
-        for (sql, isInTransaction, outcome) in [
-            ("INSERT INTO t VALUES (1); INSERT INTO nope VALUES (2)", false, DqliteError.Outcome.unknown),
-            ("INSERT INTO t VALUES (1); INSERT INTO nope VALUES (2)", true, .notCommitted),
-            ("INSERT INTO t VALUES (1); commit; INSERT INTO nope VALUES (2)", true, .unknown),
-            ("INSERT INTO t VALUES ('a;b'); -- ; nothing", false, .notCommitted),
+        for (sql, outcome) in [
+            ("INSERT INTO t VALUES (1); INSERT INTO nope VALUES (2)", DqliteError.Outcome.unknown),
+            ("INSERT INTO t VALUES (1); commit; INSERT INTO nope VALUES (2)", .unknown),
+            ("INSERT INTO t VALUES ('a;b'); -- ; nothing", .notCommitted),
         ] {
             var script = try Self.script()
-            _ = try script.submit(2, .result, sql: sql, isInTransaction: isInTransaction)
+            _ = try script.submit(2, .result, sql: sql)
             #expect(try script.receive(failure(1, "no such table")) == [.fail(2, .sqlite, outcome)], "\(sql)")
         }
     }

@@ -27,8 +27,6 @@ package struct OutgoingRequest: Sendable {
     package var isCleanup = false
     /// The SQL, or `nil` if it cannot contain several statements.
     var sql: String?
-    /// Whether the request belongs to a transaction.
-    var isInTransaction = false
     /// An identifier of the task that sends the request.
     var task: Int?
     /// The task that reads the rows.
@@ -36,11 +34,8 @@ package struct OutgoingRequest: Sendable {
     /// Called with a response that arrives after the request was canceled.
     var onLate: (@Sendable (ReceivedResponse) -> Void)?
 
-    /// Whether some statements of the request may have been committed even if the request fails.
-    var mayCommitPartially: Bool {
-        guard let sql = self.sql, SQLText.hasSeveralStatements(sql) else { return false }
-        return !self.isInTransaction || SQLText.mayCommit(sql)
-    }
+    /// Whether some statements of the request may keep their effects even if the request fails.
+    var mayCommitPartially: Bool { self.sql.map(SQLText.hasSeveralStatements) ?? false }
 
     var isResult: Bool { self.responseKind == .rows }
 

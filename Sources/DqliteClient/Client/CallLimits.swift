@@ -59,8 +59,10 @@ final class CallLimits: Sendable {
     static let maximumSessions = 256
     /// The number of further sessions, and that of further requests, for databases that have none and nested calls.
     private static let reserve = 64
-    /// The number of sessions if they do not share a socket.
-    private static let maximumSeparateSessions = 16_384
+    /// The number of sessions if each has a socket. With those of other calls, this is what a node allows by default.
+    private static let maximumSockets: Int = 768
+    /// The number of sessions with a node in the same process.
+    private static let maximumLocalSessions = 16_384
 
     private let eventLoop: any EventLoop
     private let requestsPerDatabase: Int
@@ -69,13 +71,13 @@ final class CallLimits: Sendable {
     private let state = Mutex(State())
 
     init(for link: ConnectionLink, _ configuration: DqliteConnectionConfiguration) {
-        let sharesSocket = link.encoding == .protobuf && !link.isLocal
+        let remoteSessions: Int = link.encoding == .protobuf ? Self.maximumSessions : Self.maximumSockets
         self.eventLoop = link.eventLoop
         self.requestsPerDatabase = max(1, min(Self.maximumRequests, configuration.maximumQueuedRequests / 4))
         let requests = max(2, configuration.maximumQueuedRequests / 2)
         self.requests = Turns(limit: requests, reserve: min(Self.reserve, requests / 8), eventLoop: link.eventLoop)
         self.sessions = Turns(
-            limit: sharesSocket ? Self.maximumSessions : Self.maximumSeparateSessions,
+            limit: link.isLocal ? Self.maximumLocalSessions : remoteSessions,
             reserve: Self.reserve - Turns.nestedTurns, isHeldByClosures: true, eventLoop: link.eventLoop)
     }
 

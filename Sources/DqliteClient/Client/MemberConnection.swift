@@ -48,6 +48,12 @@ final class MemberConnection: Sendable {
             of query: DqliteQuery, _ file: String, _ line: Int, _ send: () async throws(DqliteError) -> Value
         ) async throws(DqliteError) -> Value {
             guard self.connection.sessionID != 0 else { return try await send() }
+            guard !SQLText.readsEarlierChanges(query.sql) else {
+                throw DqliteError(
+                    .invalidQuery,
+                    reason: "last_insert_rowid(), changes(), and total_changes() could describe the call of another "
+                        + "task; use the result of execute, or a transaction")
+            }
             self.hasState.store(SQLText.mayChangeSession(query.sql), ordering: .relaxed)
             guard SQLText.mayBegin(query.sql) else { return try await send() }
             let result: Result<Value, DqliteError> = await Result.of(send)

@@ -249,8 +249,7 @@ struct Requester: Sendable {
             deadline: deadline ?? self.timeLimit(options).map { self.link.now + TimeAmount(clamping: $0) },
             limitsAllParts: timeout != nil,
             sessionID: closes ? 0 : self.sessionID, closedSession: closes ? self.sessionID : 0,
-            isCleanup: closes || Message.anyKind == .finalize, isInTransaction: self.inTransaction,
-            task: ReaderTask.current)
+            isCleanup: closes || Message.anyKind == .finalize, task: ReaderTask.current)
         (request.bytes, request.header) = try self.encode(
             message, id: request.id, revision: revision, timeout: timeout, options: options)
         return request

@@ -15,7 +15,7 @@ extension DqliteConnection {
     ///
     /// After some errors, SQLite rolls back the transaction by itself. Later statements in `body` then fail with
     /// ``DqliteError/Code-swift.struct/transactionEnded``, even if `body` caught the error, and the transaction is not
-    /// committed. With the protobuf encoding, the node enforces this. With the dqlite encoding, the client infers the
+    /// committed. With the protobuf encoding, the node enforces this. With a node of C dqlite, the client infers the
     /// rollback from the result code and the SQL, so it does not notice a rollback that only the schema defines:
     /// RAISE(ROLLBACK) in a trigger or ON CONFLICT ROLLBACK in a table.
     ///
@@ -77,7 +77,9 @@ extension DqliteConnection {
             try Self.requireConfirmation(of: state, by: failure)
             // If the transaction ended unnoticed, later statements may have been committed separately. The protobuf
             // encoding prevents this.
-            let endedUnnoticed = failure?.findsNoTransaction == true && cause == nil && self.link.encoding == .dqlite
+            let endedUnnoticed =
+                failure?.findsNoTransaction == true && cause == nil && self.link.encoding == .dqlite
+                && options.context.kind == .write
             throw Self.error(error, of: state, isInDoubt: state.isInDoubt || endedUnnoticed, file: file, line: line)
         }
         do throws(DqliteError) {
@@ -213,7 +215,7 @@ extension DqliteConnection {
 
 extension DqliteError {
     /// Whether this error of ROLLBACK means that SQLite or the node has already rolled back the transaction.
-    var findsNoTransaction: Bool {
+    fileprivate var findsNoTransaction: Bool {
         [FailureCode.error, FailureCode.abortRollback].contains(self.server?.extendedResultCode)
     }
 }

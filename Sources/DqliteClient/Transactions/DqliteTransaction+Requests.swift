@@ -31,12 +31,13 @@ extension DqliteTransaction {
         do throws(DqliteError) {
             try await self.state.turns.take(
                 for: request, timeout: options.timeout ?? self.statementTimeout,
+                limitsWholeWait: options.timeout != nil,
                 ignoringCancellation: role.contains(.cleanup))
         } catch {
             throw error.within(self.state)
         }
         defer { self.state.turns.release() }
-        if !role.contains(.cleanup) { try self.state.check() }
+        if !role.contains(.cleanup) { try self.state.check(self.scopes.last) }
         self.state.begin(query)
         do throws(DqliteError) {
             let value: Value = try await send(requester)
@@ -86,6 +87,7 @@ extension DqliteTransaction {
         (inner.ownsSession, inner.timeout) = (false, max(self.timeout, options.timeout ?? .zero))
         // A snapshot has nothing to undo.
         guard self.state.snapshot == nil else { return try await body(inner) }
+        do { try self.state.check(self.scopes.last) } catch { throw error.at(file: file, line: line) }
         let id: TransactionQueue.ScopeID = TransactionState.makeID()
         let savepoint: String? = options.context.kind == .write ? self.state.makeSavepoint() : nil
         inner.scopes = Self.scopesOfTask.filter { !self.scopes.contains($0) } + self.scopes + [id]
@@ -128,6 +130,7 @@ extension DqliteTransaction {
     ) async throws(DqliteError) {
         defer { self.state.turns.change { $0.close(id) } }
         guard let savepoint else { return }
+        if undoing { self.state.undo(id) }
         let sql: String = (undoing ? "ROLLBACK TO \(savepoint); " : "") + "RELEASE \(savepoint)"
         let query: DqliteQuery = DqliteQuery(unsafeSQL: sql, isReadOnly: true)
         do throws(DqliteError) {
@@ -140,7 +143,8 @@ extension DqliteTransaction {
                     throw DqliteError(
                         .transactionEnded,
                         reason: "a nested write has failed after other tasks had written within it, so the whole "
-                            + "transaction is rolled back; let it wait only for its own statements")
+                            + "transaction is rolled back; they wait for it only up to a second without a statement, "
+                            + "and up to their timeout in all")
                 }
                 return EmptyResponse()
             }

@@ -3,8 +3,8 @@ import NIOCore
 /// Decides when the tasks of a transaction may send their requests (rule 70).
 ///
 /// A *scope* is a nested `write` or `read`. Its savepoint or its `query_only` applies to the whole session, so the
-/// requests of other tasks wait for its end. If the scope sends nothing meanwhile, it may be waiting for one of these
-/// tasks. They then run within it, and it can no longer be undone alone.
+/// requests of other tasks wait for its end. If the scope sends nothing meanwhile, or does not end, it may be waiting
+/// for one of these tasks. They then run within it, and it can no longer be undone alone.
 struct TransactionQueue {
     typealias ScopeID = UInt64
 
@@ -22,6 +22,8 @@ struct TransactionQueue {
         let arrival: NIODeadline
         /// How long the queue may stand still. While it moves, any number of requests get their turns.
         let timeout: TimeAmount
+        /// Whether the timeout is the statement's own, which also runs while the queue moves.
+        let limitsWholeWait: Bool
     }
 
     private struct Scope {
@@ -30,6 +32,8 @@ struct TransactionQueue {
         /// Whether the requests of other tasks no longer wait.
         var isShared: Bool = false
         var hasWritesOfOthers: Bool = false
+        /// When the scope was first seen to hold up a request.
+        var blocksSince: NIODeadline?
         /// The requests for which this is the innermost open scope.
         var waiting: ArraySlice<Waiter> = []
     }
@@ -105,6 +109,14 @@ struct TransactionQueue {
         return innermost?.id == id && innermost?.hasWritesOfOthers == false
     }
 
+    /// Records that the closure of a scope has failed. The tasks that it has left behind now count as other tasks,
+    /// because their writes would succeed after its error.
+    mutating func disown(_ id: ScopeID) {
+        guard let index = self.scopes.firstIndex(where: { $0.id == id }) else { return }
+        let awaitsWrite: Bool = self.scopes[index].waiting.contains { !$0.request.onlyReads && !$0.completion.isOver }
+        if awaitsWrite || !self.isAlone(id) { self.scopes[index].hasWritesOfOthers = true }
+    }
+
     mutating func close(_ id: ScopeID) {
         guard let index = self.scopes.firstIndex(where: { $0.id == id }) else { return }
         for waiter in self.scopes.remove(at: index).waiting { self.add(waiter) }
@@ -122,7 +134,7 @@ struct TransactionQueue {
     /// Returns when ``expire(now:)`` next has to look at a request.
     func nextCheck(of waiter: Waiter, now: NIODeadline) -> NIODeadline {
         let (sharing, end) = self.deadlines(of: waiter)
-        return sharing > now ? sharing : min(end, now + Self.patience)
+        return min(end, sharing > now ? sharing : now + Self.patience)
     }
 
     /// Shares the scopes that hold up requests for nothing, and removes the requests that have timed out.
@@ -131,8 +143,13 @@ struct TransactionQueue {
         for home in self.scopes.indices {
             for waiter in exchange(&self.scopes[home].waiting, with: []) where !waiter.completion.isOver {
                 let (sharing, end) = self.deadlines(of: waiter)
-                if sharing <= now, self.running == 0 {
-                    for index in self.scopes.indices.dropFirst(home + 1) { self.scopes[index].isShared = true }
+                for index in self.scopes.indices.dropFirst(home + 1) {
+                    let since: NIODeadline = self.scopes[index].blocksSince ?? now
+                    let isIdle: Bool = sharing <= now && self.running == 0
+                    // A scope can also wait by asking for a row again and again.
+                    let isEndless: Bool = max(since, waiter.arrival) + waiter.timeout <= now
+                    self.scopes[index].blocksSince = since
+                    if isIdle || isEndless { self.scopes[index].isShared = true }
                 }
                 if end <= now {
                     late.append(waiter.completion)
@@ -147,6 +164,7 @@ struct TransactionQueue {
 
     private func deadlines(of waiter: Waiter) -> (sharing: NIODeadline, end: NIODeadline) {
         let start: NIODeadline = max(waiter.arrival, self.lastMove)
-        return (start + min(Self.patience, .nanoseconds(waiter.timeout.nanoseconds / 2)), start + waiter.timeout)
+        let end: NIODeadline = (waiter.limitsWholeWait ? waiter.arrival : start) + waiter.timeout
+        return (start + min(Self.patience, .nanoseconds(waiter.timeout.nanoseconds / 2)), end)
     }
 }

@@ -18,6 +18,7 @@ final class TransactionState: Sendable {
         var needsLeader: Bool = false
         /// The number of savepoints that nested transactions have created.
         var savepoints = 0
+        var undoneScopes: Set<TransactionQueue.ScopeID> = []
     }
 
     private static let lastID = Atomic<UInt64>(0)
@@ -66,9 +67,17 @@ final class TransactionState: Sendable {
         }
     }
 
-    /// Throws if the transaction has ended.
-    func check() throws(DqliteError) {
-        let (failure, hasFinished) = self.state.withLock { ($0.failure, $0.hasFinished) }
+    /// Records that the closure of a savepoint has failed.
+    func undo(_ scope: TransactionQueue.ScopeID) {
+        self.state.withLock { _ = $0.undoneScopes.insert(scope) }
+        self.turns.change { $0.disown(scope) }
+    }
+
+    /// Throws if the transaction has ended, or if `scope` is undone.
+    func check(_ scope: TransactionQueue.ScopeID? = nil) throws(DqliteError) {
+        let (failure, hasFinished) = self.state.withLock { state in
+            (state.failure, state.hasFinished || scope.map(state.undoneScopes.contains) == true)
+        }
         if let failure { throw Self.ending(after: failure).within(self) }
         if hasFinished { throw DqliteError(.transactionEnded, reason: "the transaction has ended").within(self) }
     }
@@ -172,6 +181,7 @@ final class TransactionState: Sendable {
             // The client interrupts the statement, and SQLite rolls back the transaction if that interrupts a write.
             return error.outcome != .notCommitted
         }
+        if server.reportsRollback { return true }
         // https://www.sqlite.org/lang_transaction.html#response_to_errors_within_a_transaction
         switch UInt64(server.resultCode) {
         case FailureCode.full, FailureCode.inputOutput, FailureCode.outOfMemory, FailureCode.corrupt,

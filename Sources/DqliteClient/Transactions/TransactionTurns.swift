@@ -30,14 +30,16 @@ final class TransactionTurns: Sendable {
 
     /// Waits for a turn. Unless this throws, call ``release()`` afterwards.
     func take(
-        for request: TransactionQueue.Request, timeout: Duration?, ignoringCancellation: Bool
+        for request: TransactionQueue.Request, timeout: Duration?, limitsWholeWait: Bool = false,
+        ignoringCancellation: Bool
     ) async throws(DqliteError) {
         let (turn, results) = self.state.withLock { state -> (Completion<Void>?, [ResponseStream]) in
             if state.queue.admit(request) { return (nil, state.results) }
             // A task that is canceled while it gets its turn passes it on.
             let waiter: TransactionQueue.Waiter = TransactionQueue.Waiter(
                 request: request, completion: Completion(onLate: { self.release() }), arrival: self.link.now,
-                timeout: timeout.map { TimeAmount(clamping: $0) } ?? .nanoseconds(.max))
+                timeout: timeout.map { TimeAmount(clamping: $0) } ?? .nanoseconds(.max),
+                limitsWholeWait: limitsWholeWait)
             state.queue.add(waiter)
             self.setTimer(at: state.queue.nextCheck(of: waiter, now: waiter.arrival), &state)
             return (waiter.completion, state.results)
@@ -108,7 +110,7 @@ final class TransactionTurns: Sendable {
         }
         let error: DqliteError = DqliteError(
             .deadlineExceeded,
-            reason: "the statement waited for an earlier statement, an unread result, or a nested read of its "
+            reason: "the statement waited for an earlier statement, an unread result, or a nested closure of its "
                 + "transaction")
         for turn in late { turn.complete(.failure(error)) }
         self.change { _ in }

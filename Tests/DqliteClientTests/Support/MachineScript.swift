@@ -34,13 +34,13 @@ struct MachineScript<Machine: ConnectionStateMachine> {
 
     mutating func submit(
         _ id: UInt64, _ responseKind: AnyResponseKind, canBeInterrupted: Bool = true, mayWrite: Bool = true,
-        deadline: NIODeadline? = nil, session: UInt64 = 0, sql: String? = nil, isInTransaction: Bool = false,
+        deadline: NIODeadline? = nil, session: UInt64 = 0, sql: String? = nil,
         task: Int? = nil, reader: ReaderTask? = nil, closes: UInt64 = 0
     ) throws -> [Decision] {
         let request = OutgoingRequest(
             id: id, bytes: ByteBuffer(integer: id), responseKind: responseKind, canBeInterrupted: canBeInterrupted,
             mayWrite: mayWrite, deadline: deadline, sessionID: session, closedSession: closes, isCleanup: closes != 0,
-            sql: sql, isInTransaction: isInTransaction, task: task, reader: reader)
+            sql: sql, task: task, reader: reader)
         return try self.run { machine, actions in machine.submit(request, actions: &actions) }
     }
 

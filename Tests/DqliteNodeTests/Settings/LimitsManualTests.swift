@@ -21,6 +21,7 @@ import Testing
             "Levels of an expression": "\(NestingLimit.maximumExpressionDepth)",
             "Rows of a batch, or of `RETURNING`": Self.size(engine.maximumHeldResult),
             "Statements in a batch": "\(AtomicBatch.maximumStatements)",
+            "Open prepared statements": "\(engine.maximumStatementsPerSession)",
             "Receipts of a node": Self.size(engine.maximumReceiptMemory),
             "Rows in a receipt": Self.size(StatementRunner.maximumReceiptSize),
             "Reads, and writes, of a database at a time": "\(CallLimits.maximumRequests)",

@@ -35,6 +35,17 @@ struct SeparateCallTests {
         }
     }
 
+    @Test(arguments: Route.writing) func countsDescribeNoEarlierCall(route: Route) async throws {
+        try await route.with { client, witness async throws in
+            try await client.execute("CREATE TABLE changes (changes)")
+            try await client.execute("INSERT INTO changes (changes) VALUES (7); INSERT INTO t VALUES (changes())")
+            for query: DqliteQuery in ["SELECT last_insert_rowid()", "INSERT INTO t VALUES (5 + Changes ( ))"] {
+                await #expect(throws: DqliteError.self) { try await client.execute(query) }
+            }
+            #expect(try await witness.numbers() == [1])
+        }
+    }
+
     @Test func closuresThatHoldAllSessionsCanStillWrite() async throws {
         try await Route.socket.with { client, witness async throws in
             let begun = Atomic(0)

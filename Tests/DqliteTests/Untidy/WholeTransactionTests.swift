@@ -92,6 +92,76 @@ struct WholeTransactionTests {
         }
     }
 
+    @Test func savepointCanPollForTheRowOfAnotherTask() async throws {
+        try await Route.ownNode.with(callTimeout: .seconds(2)) { client, witness async throws in
+            let isOpen = Atomic(false)
+            try await client.write { transaction in
+                try await inTasks(2) { number in
+                    guard number == 0 else {
+                        try await eventually { isOpen.load(ordering: .relaxed) }
+                        return try await transaction.add(1)
+                    }
+                    try await transaction.write { savepoint in
+                        isOpen.store(true, ordering: .relaxed)
+                        try await eventually { try await savepoint.numbers() == [1] }
+                    }
+                }
+            }
+            #expect(try await witness.numbers() == [1])
+        }
+    }
+
+    @Test func nothingSucceedsInASavepointAfterItHasFailed() async throws {
+        try await Route.ownNode.with { client, witness async throws in
+            let error = await #expect(throws: DqliteError.self) { try await client.write(self.outliveASavepoint) }
+            #expect(error?.code == .transactionEnded)
+            try await client.write { transaction in
+                var escaped: DqliteTransaction?
+                try? await transaction.write {
+                    escaped = $0
+                    throw ProgramError()
+                }
+                try? await escaped?.add(3)
+                try await transaction.add(4)
+            }
+            #expect(try await witness.numbers() == [4])
+        }
+    }
+
+    private func outliveASavepoint(_ transaction: DqliteTransaction) async throws {
+        let (half, reporter) = AsyncStream.makeStream(of: Void.self)
+        var task: Task<Void, any Error>?
+        try? await transaction.write { _ in
+            task = Task {
+                try await transaction.write { inner in
+                    reporter.finish()
+                    _ = try await inner.execute("INSERT INTO t VALUES (1 + pause(500))")
+                }
+            }
+            for await _ in half {}
+            throw ProgramError()
+        }
+        try await task?.value
+    }
+
+    @Test(arguments: Route.writing) func caughtErrorsHideNeitherChangesNorARollback(route: Route) async throws {
+        try await route.with { client, witness async throws in
+            try await client.execute("CREATE TABLE u (n UNIQUE ON CONFLICT ROLLBACK)")
+            var outcome: DqliteError.Outcome?
+            let error = await #expect(throws: DqliteError.self) {
+                try await client.write { transaction in
+                    do throws(DqliteError) {
+                        try await transaction.execute("INSERT INTO t VALUES (1); INSERT INTO t VALUES (1)")
+                    } catch { outcome = error.outcome }
+                    _ = try? await transaction.execute("INSERT INTO u VALUES (1), (1)")
+                    try await transaction.add(2)
+                }
+            }
+            #expect(outcome == .unknown && error?.outcome == .notCommitted)
+            #expect(try await witness.numbers() == [])
+        }
+    }
+
     @Test func halfOfASavepointIsNeverCommitted() async throws {
         try await Route.ownNode.with { client, witness async throws in
             let (half, reporter) = AsyncStream.makeStream(of: Void.self)

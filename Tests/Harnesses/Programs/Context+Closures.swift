@@ -17,7 +17,8 @@ extension Context {
             call.succeed()
         } catch {
             call.fail(with: error)
-            try await self.use(escaped)
+            // In a read, a nested write may have had no savepoint to undo.
+            if kind.onlyReads || !self.isReadOnly { try await self.use(escaped, isUndone: !kind.onlyReads) }
             throw error
         }
         try await self.use(escaped)
@@ -34,10 +35,10 @@ extension Context {
         }
     }
 
-    /// The handle of a savepoint works for as long as its transaction, and that of a transaction no longer.
-    private func use(_ escaped: DqliteTransaction?) async throws {
+    /// The handle of a savepoint works for as long as its transaction, unless the savepoint is undone.
+    private func use(_ escaped: DqliteTransaction?, isUndone: Bool = false) async throws {
         guard let escaped else { return }
-        if self.transaction != nil {
+        if self.transaction != nil, !isUndone {
             let step: Step = self.isReadOnly ? .select(rows: 1, .drop) : .insert(.statement)
             try await self.with { $0.source = escaped }.perform(step)
         } else if (try? await escaped.value(Schema.version, as: Int.self)) != nil {
