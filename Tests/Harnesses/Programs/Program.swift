@@ -41,9 +41,11 @@ package struct Program: Sendable, CustomStringConvertible {
         return Program("a burst", [.timeout(.seconds(100), .children(Array(repeating: read, count: 300)))])
     }
 
-    /// Two `write` closures, of which one waits for the lock for four seconds.
+    /// Two `write` closures, of which one waits for the lock for almost four seconds.
     package static var longWait: Program {
-        let write = Step.closure(.write, [.insert(.statement), .work(.seconds(4))])
-        return Program("a long wait", [.timeout(.seconds(100), .children([write, write]))])
+        // Only one closure is slow, because the node refuses a BEGIN that has waited for five seconds.
+        let slow = Step.closure(.write, [.insert(.statement), .work(.seconds(4))])
+        let patient = Step.timeout(.seconds(100), .closure(.write, [.insert(.statement)]))
+        return Program("a long wait", [.children([slow, .on(.database, [.work(.milliseconds(200)), patient])])])
     }
 }
