@@ -62,6 +62,9 @@ extension Raft {
         guard let gap = peer.leaseGap else { return .zero }
         let heartbeat = self.settings.tickInterval * self.settings.heartbeatTicks
         // A lease lasts for 90% of the promise. Messages contain whole microseconds.
-        return .microseconds(Int((max(gap, heartbeat) * 10 / 9 + heartbeat / 4) / .microseconds(1)))
+        let promise: Duration = max(gap, heartbeat) * 10 / 9
+        let margin: Duration = heartbeat / 4
+        let microseconds: Double = (promise + margin) / Duration.microseconds(1)
+        return .microseconds(Int(microseconds))
     }
 }

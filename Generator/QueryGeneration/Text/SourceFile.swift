@@ -79,7 +79,7 @@ package struct SourceFile: Sendable {
     func words(in range: Range<Int>) -> [Word] {
         var (words, start) = ([Word](), range.lowerBound)
         while start < range.upperBound {
-            let end = self.bytes[start..<range.upperBound].firstIndex { $0 <= 32 } ?? range.upperBound
+            let end: Int = self.bytes[start..<range.upperBound].firstIndex(where: { $0 <= 32 }) ?? range.upperBound
             if end > start { words.append(Word(text: self.text(start..<end), offset: start)) }
             start = end + 1
         }

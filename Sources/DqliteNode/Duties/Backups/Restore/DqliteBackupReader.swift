@@ -72,7 +72,7 @@ public struct DqliteBackupReader: Sendable {
 
     /// Lists the backups of all clusters that have used a storage, the oldest cluster first. Throws if there is none.
     public static func all(in settings: DqliteNodeConfiguration.ContinuousBackup) async throws -> [DqliteBackupReader] {
-        let storage = try settings.storage.map(RepeatedReads.init) ?? settings.makeStorage()
+        let storage: any DqliteBackupStorage = try settings.storage.map(RepeatedReads.init) ?? settings.makeStorage()
         let names = Dictionary(grouping: try await storage.list(prefix: History.prefix)) { name in
             String(name.prefix { $0 != "/" }.dropFirst(History.prefix.count))
         }
