@@ -67,21 +67,22 @@ import Testing
         ]
         let engine = try HeldEngine(after: Self.schema)
         let session = try engine.session()
-        var kept = 0
+        var outcomes: [WriteOutcome] = []
         for table in tables {
             for conflict in ["ABORT", "IGNORE", "REPLACE", "FAIL"] {
                 for sql in sources.map({ "INSERT OR \(conflict) INTO \(schema).new \($0)" }) {
                     try engine.run("BEGIN; CREATE TABLE \(schema).new \(table)", in: session)
                     if let error = try engine.error(of: sql, in: session) {
                         let isEmpty = try engine.rows(of: "SELECT a FROM new", in: session).isEmpty
-                        #expect(isEmpty == (error.outcome == .notCommitted), "\(table): \(sql)")
-                        if !isEmpty { kept += 1 }
+                        // SQLite 3.54 undoes some statements whose rows older versions keep. Those remain unknown.
+                        #expect(isEmpty || error.outcome == .unknown, "\(table): \(sql)")
+                        outcomes.append(error.outcome)
                     }
                     try engine.run("ROLLBACK", in: session)
                 }
             }
         }
-        #expect(kept > 0)
+        #expect(outcomes.contains(.unknown) && outcomes.contains(.notCommitted))
     }
 
     @Test func statementThatNoLongerCompilesIsNotCommitted() throws {

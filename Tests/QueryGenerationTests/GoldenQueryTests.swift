@@ -63,6 +63,10 @@ import Testing
             #expect(link.resolvingSymlinksInPath() == file.resolvingSymlinksInPath(), "\(link.path()) is missing")
         }
         let expected = (try? String(contentsOf: file, encoding: .utf8)) ?? ""
-        #expect(text == expected, "\(file.lastPathComponent) has changed")
+        // The words of a query plan differ between versions of SQLite.
+        func withoutPlans(_ text: String) -> String {
+            file.pathExtension == "txt" ? text.replacing(/Plan: .+/, with: "Plan: …") : text
+        }
+        #expect(withoutPlans(text) == withoutPlans(expected), "\(file.lastPathComponent) has changed")
     }
 }
