@@ -11,7 +11,10 @@ permissions:
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    container: swift:6.3-bookworm
+    container:
+      image: swift:6.3-bookworm
+      # A seed repeats its run only at fixed addresses, which Docker's default profile refuses.
+      options: --security-opt seccomp=unconfined
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4

@@ -158,7 +158,7 @@ def running(dqlite: str, count: int = 3, flags: Sequence[str] = (), is_faulty: b
         cluster = Cluster(dqlite, nodes, flags, is_faulty)
         if is_faulty:
             source = pathlib.Path(__file__).with_name("faulty_disk.c")
-            subprocess.run(["cc", "-shared", "-fPIC", "-o", cluster.folder / "disk.so", source], check=True)
+            subprocess.run(["clang", "-shared", "-fPIC", "-o", cluster.folder / "disk.so", source], check=True)
         for node in cluster.nodes:
             cluster.start(node)
         wait_until(lambda: cluster.status().get("healthy") and len(cluster.status()["members"]) == count)
