@@ -24,10 +24,11 @@ enum Route: CaseIterable, Sendable {
             usleep(UInt32(milliseconds) * 1000)
             return 0
         }
-        try await DqliteTestCluster.withDatabases(
-            nodes: 1, migrations: DqliteMigrations([DqliteMigration("1", sql: schema)]),
-            configure: { ($0.callTimeout, $0.node.functions) = (callTimeout, [pause]) }
-        ) { cluster in
+        let migrations = DqliteMigrations([DqliteMigration("1", sql: schema)])
+        let configure: @Sendable (inout DqliteConfiguration) -> Void = {
+            ($0.callTimeout, $0.node.functions) = (callTimeout, [pause])
+        }
+        try await DqliteTestCluster.withDatabases(nodes: 1, migrations: migrations, configure: configure) { cluster in
             let database = try cluster.database(1)
             if self == .ownNode { return try await body(database.client, database) }
             if self == .localReads { return try await body(database.client.reading(.local), database) }
