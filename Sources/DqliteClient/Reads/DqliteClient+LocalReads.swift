@@ -42,16 +42,20 @@ extension DqliteClient {
         guard query.onlyReads, let consistency = options.readConsistency else {
             return try await self.queryLeader(query, onLeader, file, line)
         }
-        return try await self.nearFirst(.read, consistency, onLeader, file, line) {
-            (lease, freshness, deadline) async throws(DqliteError) -> DqliteRowSequence? in
-            var options = options
-            options.context.minimumIndex = freshness.minimumIndex
-            return try await lease.connection.query(
-                query, options: options, in: nil, lease: lease, deadline: deadline, file: file, line: line)
-        } then: { (rows, onLeader) async throws(DqliteError) -> DqliteRowSequence in
-            if let rows { return rows }
-            return try await self.queryLeader(query, onLeader, file, line)
-        }.get()
+        do throws(DqliteError) {
+            return try await self.nearFirst(.read, consistency, onLeader, file, line) {
+                (lease, freshness, deadline) async throws(DqliteError) -> DqliteRowSequence? in
+                var options = options
+                options.context.minimumIndex = freshness.minimumIndex
+                return try await lease.connection.query(
+                    query, options: options, in: nil, lease: lease, deadline: deadline, file: file, line: line)
+            } then: { (rows, onLeader) async throws(DqliteError) -> DqliteRowSequence in
+                if let rows { return rows }
+                return try await self.queryLeader(query, onLeader, file, line)
+            }.get()
+        } catch {
+            throw error.at(file: file, line: line, sql: query.sql)
+        }
     }
 
     /// Tries a call once on the member for local reads, and then finishes it, on the leader if necessary.
