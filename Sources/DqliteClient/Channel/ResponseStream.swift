@@ -163,7 +163,7 @@ final class ResponseStream: Sendable {
     /// Whether all parts have arrived.
     var hasSucceeded: Bool { self.state.withLock { if case .success = $0.end { true } else { false } } }
 
-    /// Calls `body` once no more parts will arrive, with the error of the request even if the program never reads it.
+    /// Calls `body` when the result has ended, with the error of the request even if the program never reads it.
     func whenOver(_ body: @escaping @Sendable (DqliteError?) -> Void) {
         self.state.withLock { $0.onOver = body }
         self.reportEnd()

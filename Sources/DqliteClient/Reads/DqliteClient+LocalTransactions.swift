@@ -21,7 +21,7 @@ extension DqliteClient {
 }
 
 extension DqliteConnection {
-    /// Runs the closure of a `read` on a snapshot that this session holds, and closes the session.
+    /// Runs the closure of a `read` on a snapshot that this connection holds, and closes the connection.
     ///
     /// - Returns: How `body` has ended, or `nil` if it needs a transaction on the leader.
     /// - Throws: The error of the node if that has failed, even if `body` has caught it.
