@@ -60,7 +60,7 @@ let package = Package(
         // Protocol: encoding primitives, generated messages in Swift and C, and their framing in NIO buffers.
         .target(name: "DqliteWire", swiftSettings: settings),
         .target(name: "DqliteProtocol", dependencies: ["DqliteWire"], swiftSettings: settings),
-        // Neither this target nor CSQLite uses `pkgConfig`. With it, SwiftPM prints a warning if the library is
+        // Neither this target nor CDqliteSQLite uses `pkgConfig`. With it, SwiftPM prints a warning if the library is
         // missing, even for packages that depend only on the client.
         .target(name: "CDqliteProtocol", linkerSettings: [.linkedLibrary("protobuf-c")]),
         .target(
@@ -120,13 +120,14 @@ let package = Package(
             path: "Benchmarks/LogBenchmark", swiftSettings: settings),
 
         // Node.
-        .systemLibrary(name: "CSQLite"),
-        .target(name: "CReplicaPager", dependencies: ["CChecksum", "CSQLite"]),
-        .target(name: "CSQLFunctions", dependencies: ["CSQLite"]),
+        .systemLibrary(name: "CDqliteSQLite"),
+        .target(name: "CReplicaPager", dependencies: ["CChecksum", "CDqliteSQLite"]),
+        .target(name: "CSQLFunctions", dependencies: ["CDqliteSQLite"]),
         .target(
             name: "DqliteEngine",
             dependencies: [
-                "CChecksum", "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteFiles", "DqliteProtocol", "DqliteRaft",
+                "CChecksum", "CReplicaPager", "CSQLFunctions", "CDqliteSQLite", "DqliteFiles", "DqliteProtocol",
+                "DqliteRaft",
                 "DqliteSQL",
                 "DqliteThreads", "DqliteWire",
             ],
@@ -151,7 +152,7 @@ let package = Package(
         .executableTarget(
             name: "DqliteCommand",
             dependencies: [
-                "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteFiles", "DqliteNode", "DqliteSQL",
+                "CDqliteSQLite", "DqliteCertificates", "DqliteClient", "DqliteFiles", "DqliteNode", "DqliteSQL",
                 "DqliteTransport",
                 "QueryGeneration",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -209,14 +210,14 @@ let package = Package(
         .target(
             name: "DqliteServerStores",
             dependencies: [
-                "CSQLite", "DqliteClient", .product(name: "NIOPosix", package: "swift-nio"),
+                "CDqliteSQLite", "DqliteClient", .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "Yams", package: "Yams"),
             ],
             swiftSettings: settings),
         .executableTarget(
             name: "demo",
             dependencies: [
-                "CSQLite", "DqliteClient", "DqliteNode", "NodeProcess",
+                "CDqliteSQLite", "DqliteClient", "DqliteNode", "NodeProcess",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -256,7 +257,7 @@ let package = Package(
         .executableTarget(
             name: "embedded-benchmark",
             dependencies: [
-                "AllocationCounter", "BenchmarkSupport", "CSQLite", "Dqlite", "TestSupport",
+                "AllocationCounter", "BenchmarkSupport", "CDqliteSQLite", "Dqlite", "TestSupport",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
@@ -264,7 +265,7 @@ let package = Package(
         .executableTarget(
             name: "node-benchmark",
             dependencies: [
-                "BenchmarkSupport", "CSQLite", "DqliteClient", "DqliteFraming", "DqliteProtocol", "NodeProcess",
+                "BenchmarkSupport", "CDqliteSQLite", "DqliteClient", "DqliteFraming", "DqliteProtocol", "NodeProcess",
                 "TestSupport", .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -279,7 +280,7 @@ let package = Package(
 
         // Generator for typed queries. Applications build it too, so it needs no other package.
         .target(
-            name: "QueryGeneration", dependencies: ["CSQLite", "DqliteSQL"], path: "Generator/QueryGeneration",
+            name: "QueryGeneration", dependencies: ["CDqliteSQLite", "DqliteSQL"], path: "Generator/QueryGeneration",
             swiftSettings: settings),
         .executableTarget(
             name: "QueryGenerator", dependencies: ["QueryGeneration"], path: "Generator/QueryGenerator",
@@ -290,12 +291,13 @@ let package = Package(
 
         // Test programs that run nodes in separate processes.
         .target(
-            name: "NodeProcess", dependencies: ["CSQLite", "TestSupport"], path: "Tests/Harnesses/Support/NodeProcess",
+            name: "NodeProcess", dependencies: ["CDqliteSQLite", "TestSupport"],
+            path: "Tests/Harnesses/Support/NodeProcess",
             swiftSettings: settings),
         .executableTarget(
             name: "crash-test",
             dependencies: [
-                "CSQLite", "DqliteClient", "DqliteLog", "DqliteProtocol", "DqliteRaft", "LogSimulation",
+                "CDqliteSQLite", "DqliteClient", "DqliteLog", "DqliteProtocol", "DqliteRaft", "LogSimulation",
                 "NodeProcess", "TestSupport", .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -307,7 +309,8 @@ let package = Package(
             name: "UntidyPrograms", dependencies: ["Dqlite", "TestSupport"], path: "Tests/Harnesses/Programs",
             swiftSettings: settings),
         .target(
-            name: "TortureChecks", dependencies: ["CSQLite", "TestSupport"], path: "Tests/Harnesses/Torture/Checks",
+            name: "TortureChecks", dependencies: ["CDqliteSQLite", "TestSupport"],
+            path: "Tests/Harnesses/Torture/Checks",
             swiftSettings: settings),
         .executableTarget(
             name: "torture",
@@ -360,7 +363,7 @@ let package = Package(
             swiftSettings: settings),
         .testTarget(name: "ArchitectureTests", swiftSettings: settings),
         .testTarget(
-            name: "DqliteCommandTests", dependencies: ["CSQLite", "NodeProcess", "TestSupport"],
+            name: "DqliteCommandTests", dependencies: ["CDqliteSQLite", "NodeProcess", "TestSupport"],
             swiftSettings: settings),
         .testTarget(name: "DemoTests", dependencies: ["demo"], swiftSettings: settings),
         .target(
@@ -405,7 +408,7 @@ let package = Package(
         .executableTarget(
             name: "compare-queries",
             dependencies: [
-                "CSQLite", "QueryGeneration", "TestSupport",
+                "CDqliteSQLite", "QueryGeneration", "TestSupport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             path: "Tests/Harnesses/QueryComparison", swiftSettings: settings),
@@ -424,7 +427,7 @@ let package = Package(
         .testTarget(
             name: "GeneratedQueryTests",
             dependencies: [
-                "CSQLite", "DqliteTesting", "GoldenQueries", .product(name: "Logging", package: "swift-log"),
+                "CDqliteSQLite", "DqliteTesting", "GoldenQueries", .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
             ],
             swiftSettings: settings),
@@ -463,7 +466,8 @@ let package = Package(
             name: "DqliteRaftTests", dependencies: ["DqliteFuzzing", "DqliteRaft", "TestSupport"],
             swiftSettings: settings),
         .testTarget(
-            name: "DqliteSQLTests", dependencies: ["CSQLite", "DqliteSQL", "TestSupport"], exclude: ["statements.txt"],
+            name: "DqliteSQLTests", dependencies: ["CDqliteSQLite", "DqliteSQL", "TestSupport"],
+            exclude: ["statements.txt"],
             swiftSettings: settings),
         .testTarget(name: "DqliteFilesTests", dependencies: ["DqliteFiles", "TestSupport"], swiftSettings: settings),
         .testTarget(
@@ -479,7 +483,7 @@ let package = Package(
         .testTarget(
             name: "DqliteEngineTests",
             dependencies: [
-                "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteEngine", "DqliteFiles", "DqliteProtocol",
+                "CReplicaPager", "CSQLFunctions", "CDqliteSQLite", "DqliteEngine", "DqliteFiles", "DqliteProtocol",
                 "DqliteRaft",
                 "DqliteThreads", "DqliteWire",
                 "TestSupport",
@@ -498,7 +502,7 @@ let package = Package(
         .testTarget(
             name: "DqliteTests",
             dependencies: [
-                "CSQLite", "Crowd", "Dqlite", "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol",
+                "CDqliteSQLite", "Crowd", "Dqlite", "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol",
                 "DqliteServerStores", "DqliteTesting", "DqliteWire", "TestSupport",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
@@ -513,7 +517,7 @@ let package = Package(
         .testTarget(
             name: "DqliteNodeTests",
             dependencies: [
-                "CReplicaPager", "CSQLite", "Dqlite", "DqliteCertificates", "DqliteClient", "DqliteEngine",
+                "CReplicaPager", "CDqliteSQLite", "Dqlite", "DqliteCertificates", "DqliteClient", "DqliteEngine",
                 "DqliteFiles", "DqliteFraming", "DqliteLog",
                 "DqliteNode", "DqliteProtocol", "DqliteRaft", "DqliteTesting", "DqliteThreads", "DqliteTransport",
                 "DqliteWire", "LogSimulation", "NodeProcess", "TestSupport",

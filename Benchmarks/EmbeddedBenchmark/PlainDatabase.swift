@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import Synchronization
 
 /// A database file that the program uses without dqlite, in WAL mode and with a sync for each transaction. Each read

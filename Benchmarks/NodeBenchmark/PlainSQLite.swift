@@ -1,5 +1,5 @@
 import BenchmarkSupport
-import CSQLite
+import CDqliteSQLite
 import Foundation
 import NIOCore
 import Synchronization

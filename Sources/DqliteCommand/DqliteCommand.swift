@@ -1,5 +1,5 @@
 import ArgumentParser
-import CSQLite
+import CDqliteSQLite
 import DqliteNode
 
 /// The command-line tool `dqlite`.

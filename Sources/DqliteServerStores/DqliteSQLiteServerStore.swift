@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 @_exported public import DqliteClient
 
 /// A store in a column of a table in an ordinary SQLite file. With the defaults, go-dqlite can use the same file.

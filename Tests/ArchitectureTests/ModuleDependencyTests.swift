@@ -24,7 +24,8 @@ import Testing
         ],
         "DqliteLog": ["DqliteFiles", "CChecksum", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
         "DqliteEngine": [
-            "DqliteFiles", "CReplicaPager", "CSQLFunctions", "CSQLite", "DqliteProtocol", "DqliteRaft", "DqliteSQL",
+            "DqliteFiles", "CReplicaPager", "CSQLFunctions", "CDqliteSQLite", "DqliteProtocol", "DqliteRaft",
+            "DqliteSQL",
             "DqliteThreads",
             "DqliteWire", "CChecksum",
         ],
@@ -41,7 +42,7 @@ import Testing
             "Foundation", "FoundationEssentials", "CoreMetrics", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
             "Tracing", "DqliteSQL", "DqliteLogging", "DqliteThreads",
         ],
-        "DqliteServerStores": ["CSQLite", "DqliteClient", "Foundation", "NIOPosix", "Yams"],
+        "DqliteServerStores": ["CDqliteSQLite", "DqliteClient", "Foundation", "NIOPosix", "Yams"],
         "Dqlite": [
             "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol", "Foundation", "FoundationEssentials",
             "DqliteLogging", "Logging", "NIOCore", "ServiceLifecycle",
@@ -51,7 +52,7 @@ import Testing
             "NIOPosix", "ServiceLifecycle",
         ],
         "DqliteCommand": [
-            "DqliteFiles", "ArgumentParser", "CSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode",
+            "DqliteFiles", "ArgumentParser", "CDqliteSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode",
             "DqliteTransport",
             "DqliteSQL", "Logging", "NIOCore", "NIOPosix",
             "Foundation", "FoundationEssentials", "QueryGeneration", "ServiceLifecycle", "UnixSignals",

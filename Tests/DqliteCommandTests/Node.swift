@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import Foundation
 import NodeProcess
 import TestSupport

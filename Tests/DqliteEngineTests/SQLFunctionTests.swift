@@ -1,5 +1,5 @@
+import CDqliteSQLite
 import CSQLFunctions
-import CSQLite
 import DqliteProtocol
 import TestTraits
 import Testing

@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import DqliteSQL
 import Foundation
 import TestSupport

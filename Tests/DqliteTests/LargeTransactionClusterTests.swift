@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import Dqlite
 import DqliteTesting
 import Foundation

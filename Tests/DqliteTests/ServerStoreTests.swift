@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import DqliteNode
 import DqliteServerStores
 import DqliteTesting

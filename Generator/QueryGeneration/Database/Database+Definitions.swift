@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 #if canImport(Darwin)
     internal import Darwin

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// An error that SQLite reports.
 struct SQLError: Error {

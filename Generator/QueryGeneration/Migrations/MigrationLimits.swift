@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// Ends a statement of a migration that would never end by itself. Tables are empty during the build, so real
 /// statements stay far below these limits.

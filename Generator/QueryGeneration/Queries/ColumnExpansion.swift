@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// Replaces `*` with the names of the columns, and adds the names to an INSERT that lists none.
 ///

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// The Swift names of a statement's parameters.
 struct ParameterNames {

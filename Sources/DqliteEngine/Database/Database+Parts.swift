@@ -1,5 +1,5 @@
+internal import CDqliteSQLite
 internal import CReplicaPager
-internal import CSQLite
 internal import DqliteProtocol
 internal import DqliteRaft
 internal import DqliteThreads

@@ -1,5 +1,5 @@
+internal import CDqliteSQLite
 internal import CReplicaPager
-internal import CSQLite
 
 /// A connection on the overlay, with its compiled statements. It belongs to one session at a time (rule 12).
 ///

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteProtocol
 
 /// A collation under a second name. SQLite does not hand out the code of an extension, so another connection compares.

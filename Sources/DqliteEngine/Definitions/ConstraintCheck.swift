@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteProtocol
 
 /// Checks the constraints that can depend on some definitions, and names the rows that violate them (rule 67).

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 package import DqliteProtocol
 
 /// A function or a collation that the application has written in Swift.

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteProtocol
 
 /// Rebuilds all indexes with new versions of definitions, and proves that the rows fit them (rule 67).

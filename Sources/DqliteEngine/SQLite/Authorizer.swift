@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// Allows or rejects the actions of a statement while SQLite compiles it, and records what the statement does.
 ///

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// Examines the program into which SQLite has compiled a statement.
 ///

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// Keeps a request without a session from taking 0 for the rowid that an earlier request has inserted.
 extension Connection {

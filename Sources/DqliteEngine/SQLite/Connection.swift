@@ -1,6 +1,6 @@
+internal import CDqliteSQLite
 internal import CReplicaPager
 internal import CSQLFunctions
-internal import CSQLite
 internal import DqliteProtocol
 
 /// A SQLite connection on a view of a database, with the engine's settings.

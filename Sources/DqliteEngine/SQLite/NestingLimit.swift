@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteSQL
 
 /// Limits for nested parts of a statement, which keep SQLite within the stack of its thread.

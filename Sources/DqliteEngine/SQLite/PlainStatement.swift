@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// A prepared statement of a ``PlainDatabase``.
 final class PlainStatement {

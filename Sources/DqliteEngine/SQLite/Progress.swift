@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteRaft
 
 /// Decides at regular intervals whether SQLite may continue a statement, and measures how much work the statement is.

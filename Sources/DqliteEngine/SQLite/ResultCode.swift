@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// An extended SQLite result code.
 struct ResultCode: Error, Equatable {

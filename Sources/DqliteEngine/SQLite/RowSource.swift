@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// A connection on which the engine runs its own queries.
 protocol RowSource {

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteProtocol
 internal import DqliteSQL
 internal import DqliteWire

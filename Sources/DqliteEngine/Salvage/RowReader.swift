@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteProtocol
 
 /// Lets SQLite decode the rows of single pages of a damaged database.

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteProtocol
 
 /// Copies the intact rows of a damaged database to a new one, and builds its indexes again.

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteProtocol
 
 /// Measures each row, and then encodes it directly from SQLite's memory into the memory of a sink.

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 package import DqliteProtocol
 internal import DqliteRaft
 

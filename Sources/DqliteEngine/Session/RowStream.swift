@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// Steps a statement, and passes its rows to an output.
 ///

@@ -1,5 +1,5 @@
 internal import CChecksum
-internal import CSQLite
+internal import CDqliteSQLite
 
 /// Identifies the result of a query: its rows in order, with the type of each value, and its columns.
 ///

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteProtocol
 
 /// Takes a response from the end of its statements to the sink.

@@ -1,4 +1,4 @@
-internal import CSQLite
+internal import CDqliteSQLite
 internal import DqliteProtocol
 
 /// Runs a session's operations on its connections. For reads, the session borrows a connection on the committed view

@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import DqliteProtocol
 
 /// The result of a statement, in a form that can be compared.

@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import Testing
 
 /// A connection of plain SQLite with a version of the ``SampleDefinitions``, which it gets through SQLite's own API.

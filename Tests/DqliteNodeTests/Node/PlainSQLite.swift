@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import Testing
 
 /// SQLite without a node, as an independent source of expected results.

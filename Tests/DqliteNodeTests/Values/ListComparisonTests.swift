@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import DqliteClient
 import DqliteTesting
 import Foundation

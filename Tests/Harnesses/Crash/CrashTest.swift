@@ -1,5 +1,5 @@
 import ArgumentParser
-import CSQLite
+import CDqliteSQLite
 import DqliteClient
 import Foundation
 import Logging

@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 import TestSupport
 
 @testable import QueryGeneration

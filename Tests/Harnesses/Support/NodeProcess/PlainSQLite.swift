@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 
 /// An error of plain SQLite.
 package struct SQLiteFailure: Error, CustomStringConvertible {

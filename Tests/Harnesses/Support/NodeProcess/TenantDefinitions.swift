@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 
 /// A function and a collation for an index of tenants. Plain SQLite gets them too, to check their copies. The nodes of
 /// a soak get them from `Tests/Harnesses/Soak/Extension`.

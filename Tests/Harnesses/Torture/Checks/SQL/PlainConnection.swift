@@ -1,4 +1,4 @@
-import CSQLite
+import CDqliteSQLite
 
 /// A connection of plain SQLite that responds to requests as `docs/protocol.md` describes them.
 package final class PlainConnection {
