@@ -115,9 +115,6 @@ let package = Package(
             name: "DqliteLog",
             dependencies: ["CChecksum", "DqliteFiles", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
             swiftSettings: settings),
-        .executableTarget(
-            name: "log-benchmark", dependencies: ["DqliteFiles", "DqliteLog", "DqliteRaft", "DqliteThreads"],
-            path: "Benchmarks/LogBenchmark", swiftSettings: settings),
 
         // Node.
         .systemLibrary(name: "CDqliteSQLite"),
@@ -262,15 +259,6 @@ let package = Package(
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
             path: "Benchmarks/EmbeddedBenchmark", swiftSettings: settings),
-        .executableTarget(
-            name: "node-benchmark",
-            dependencies: [
-                "BenchmarkSupport", "CDqliteSQLite", "DqliteClient", "DqliteFraming", "DqliteProtocol", "NodeProcess",
-                "TestSupport", .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            path: "Benchmarks/NodeBenchmark", swiftSettings: settings),
 
         // Generator for the protocol's code and documentation.
         .executableTarget(
@@ -302,6 +290,9 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
             ],
             path: "Tests/Harnesses/Crash", swiftSettings: settings),
+        .executableTarget(
+            name: "log-appender", dependencies: ["DqliteLog", "DqliteRaft"],
+            path: "Tests/Harnesses/Support/LogAppender", swiftSettings: settings),
         .target(
             name: "Crowd", dependencies: ["DqliteClient"], path: "Tests/Harnesses/Support/Crowd",
             swiftSettings: settings),

@@ -9,14 +9,14 @@ import Testing
 @Suite(.realTime("a real disk")) struct KilledProcessTests {
     /// A process is killed repeatedly while it appends entries.
     @Test func killedProcessLosesNoReportedEntry() throws {
-        let program = BuiltProgram.url("log-benchmark")
+        let program = BuiltProgram.url("log-appender")
         try LogTests.withDirectory { path in
             var reported: UInt64 = 0
             var random = SeededRandom(seed: 11)
             for _ in 0..<6 {
                 let process = Process()
                 process.executableURL = program
-                process.arguments = ["append", path + "/log"]
+                process.arguments = [path + "/log"]
                 let output = Pipe()
                 process.standardOutput = output
                 try process.run()

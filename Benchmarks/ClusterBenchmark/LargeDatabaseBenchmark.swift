@@ -189,7 +189,7 @@ struct LargeDatabaseBenchmark {
         configuration.callTimeout = .seconds(60)
         return try await DqliteConnection.withConnection(
             to: .hostname("127.0.0.1", port: node.port), database: Self.database, configuration: configuration,
-            logger: Logger(label: "node-benchmark"), body)
+            logger: Logger(label: "cluster-benchmark"), body)
     }
 
     // MARK: Output
