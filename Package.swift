@@ -283,14 +283,6 @@ let package = Package(
             path: "Tests/Harnesses/Support/NodeProcess",
             swiftSettings: settings),
         .executableTarget(
-            name: "crash-test",
-            dependencies: [
-                "CDqliteSQLite", "DqliteClient", "DqliteLog", "DqliteProtocol", "DqliteRaft", "LogSimulation",
-                "NodeProcess", "TestSupport", .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            path: "Tests/Harnesses/Crash", swiftSettings: settings),
-        .executableTarget(
             name: "log-appender", dependencies: ["DqliteLog", "DqliteRaft"],
             path: "Tests/Harnesses/Support/LogAppender", swiftSettings: settings),
         .target(

@@ -8,7 +8,10 @@ import Testing
 ///
 /// The tests run one at a time to leave processor cores for other tests.
 @Suite(.serialized) struct DefectTests {
-    @Test(arguments: [.syncsNothing, .forgetsVotes, .doneBeforeSync, .keepsIdentity] as [Defect])
+    @Test(
+        arguments: [
+            .syncsNothing, .forgetsVotes, .pagesBeforeIntent, .opensBeforeIntent, .doneBeforeSync, .keepsIdentity,
+        ] as [Defect])
     func simulationFindsDefect(_ defect: Defect) async {
         let search = await onOwnThread { DefectSearch(defect, seeds: 100) }
         #expect(search.found != nil)

@@ -16,12 +16,14 @@ final class LocalReplicator: LoneReplicator {
     }
 
     let log: Log
+    private let files: SimulatedDatabaseFiles?
     private let state = Mutex(State())
     /// Called when the log fails, with a reason that names the file.
     private let failed: @Sendable (String) -> Void
 
-    init(log: Log, failed: @escaping @Sendable (String) -> Void) {
+    init(log: Log, files: SimulatedDatabaseFiles? = nil, failed: @escaping @Sendable (String) -> Void) {
         self.log = log
+        self.files = files
         self.failed = failed
     }
 
@@ -115,6 +117,7 @@ final class LocalReplicator: LoneReplicator {
         try self.mark { () throws(LogError) in
             try self.log.endCheckpoint(of: database, at: index, needsFile: needsFile, digest: digest)
         }
+        self.files?.checkpointEnded(of: database, at: index)
     }
 
     private func mark(_ body: () throws(LogError) -> Void) throws(ReplicationFailure) {

@@ -29,9 +29,6 @@ final class SimulatedDatabaseFiles: Sendable {
 
     /// Planned faults.
     struct Faults {
-        /// The number of writes until the power fails, or `nil` if writes to these files do not trigger a power
-        /// failure.
-        var writesToCrash: Int?
         /// The number of writes that succeed before all later ones fail, or `nil` for no failure.
         var writesToFailure: Int?
         var codeOfWrites = ENOSPC
@@ -44,10 +41,6 @@ final class SimulatedDatabaseFiles: Sendable {
     struct Counts: Sendable {
         var writes = 0
         var syncs = 0
-        /// The numbers of unsynced changes that were kept, lost, or torn by crashes and failed syncs.
-        var kept = 0
-        var lost = 0
-        var torn = 0
     }
 
     private struct State {
@@ -57,8 +50,7 @@ final class SimulatedDatabaseFiles: Sendable {
         var files: [UInt64: File] = [:]
         var faults = Faults()
         var counts = Counts()
-        /// Databases with page writes since their last done record. `done` has the indexes of these records.
-        var copying: Set<String> = []
+        /// The index of the last done record of each database.
         var done: [String: LogIndex] = [:]
         var violations: [String] = []
     }
@@ -96,7 +88,6 @@ final class SimulatedDatabaseFiles: Sendable {
     /// Checks that a database file is durable when its done record is written.
     func checkpointEnded(of database: String, at index: LogIndex) {
         self.state.withLock { state in
-            state.copying.remove(database)
             state.done[database] = index
             let isDurable = state.files.values.contains { $0.name == database && $0.isNamed && $0.pending.isEmpty }
             if !isDurable { state.violations.append("\(database) has a done record but is not durable") }
@@ -124,14 +115,6 @@ final class SimulatedDatabaseFiles: Sendable {
         (0..<count).allSatisfy { _ in self.failedWrites.wait(timeout: .now() + 30) == .success }
     }
 
-    /// Databases whose files may contain changes from entries after the last done record, with the index of that
-    /// record. The log must have an intent record for each of these databases.
-    var unfinished: [String: LogIndex] {
-        self.state.withLock { state in
-            Dictionary(uniqueKeysWithValues: state.copying.map { ($0, state.done[$0] ?? .zero) })
-        }
-    }
-
     // MARK: Crashes
 
     /// Decides which changes survive a power failure, and creates the resulting files in `directory`.
@@ -142,7 +125,7 @@ final class SimulatedDatabaseFiles: Sendable {
             let files = state.files.values.sorted { $0.name < $1.name }
             state.files = [:]
             for file in files where file.isNamed || state.random.once(in: 2) {
-                let image = Self.image(of: file, &state.random, &state.counts)
+                let image = Self.image(of: file, &state.random)
                 let path = "\(directory)/\(file.name)"
                 guard FileManager.default.createFile(atPath: path, contents: Data(image)) else {
                     throw CocoaError(.fileWriteUnknown)
@@ -153,21 +136,18 @@ final class SimulatedDatabaseFiles: Sendable {
         }
     }
 
-    private static func image(of file: File, _ random: inout SeededRandom, _ counts: inout Counts) -> [UInt8] {
+    private static func image(of file: File, _ random: inout SeededRandom) -> [UInt8] {
         var image = file.durable
         // Keep all changes, none, or some.
         let share = Int.random(in: 0...6, using: &random)
         for change in file.pending {
             let isKept = Int.random(in: 0..<6, using: &random) < share
-            counts.kept += isKept ? 1 : 0
             switch change {
             case .truncate(let size) where isKept: Self.resize(&image, to: size)
-            case .truncate: counts.lost += 1
+            case .truncate: break
             case .write(let offset, let bytes) where isKept: Self.write(bytes[...], at: offset, to: &image)
             case .write(let offset, let bytes):
                 let isTorn = random.once(in: 2)
-                counts.torn += isTorn ? 1 : 0
-                counts.lost += isTorn ? 0 : 1
                 // The file may have its new size without the new data.
                 if random.once(in: 4) { Self.resize(&image, to: max(image.count, offset + bytes.count)) }
                 guard isTorn else { continue }
@@ -240,8 +220,6 @@ final class SimulatedDatabaseFiles: Sendable {
 
     private func write(_ descriptor: CInt, _ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int {
         self.step(descriptor) { state, number in
-            if state.faults.writesToCrash == 0 { self.disk.failPower() }
-            state.faults.writesToCrash? -= 1
             if let left = state.faults.writesToFailure {
                 state.faults.writesToFailure = max(0, left - 1)
                 if left == 0 {
@@ -251,9 +229,6 @@ final class SimulatedDatabaseFiles: Sendable {
                 }
             }
             state.counts.writes += 1
-            // The first write to a new file only creates an empty database. It contains no changes from the log, so it
-            // needs no intent record.
-            if state.files[number]!.durable.count >= bytes.count { state.copying.insert(state.files[number]!.name) }
             state.files[number]!.pending.append(.write(offset: offset, bytes: Array(bytes)))
             return pwrite(descriptor, bytes.baseAddress, bytes.count, off_t(offset))
         }
@@ -276,7 +251,7 @@ final class SimulatedDatabaseFiles: Sendable {
                 if isBroken {
                     // As on Linux, all changes stay visible to readers after a failed sync, but the disk has only some
                     // of them, and the next sync does not write the others.
-                    let image = Self.image(of: state.files[number]!, &state.random, &state.counts)
+                    let image = Self.image(of: state.files[number]!, &state.random)
                     state.files[number]!.durable = image
                     state.files[number]!.pending = []
                     errno = EIO

@@ -56,12 +56,9 @@ final class SimulatedNode {
     let reports = NodeReports()
 
     private(set) var log: Log?
-    private(set) var replicator: TrialReplicator?
     private(set) var engine: Engine?
     /// The error that prevented writes when the node started, or `nil` if the node could write.
     private(set) var obstacle: LogError?
-    var peersCommit = false
-    var defect: CrashDefect?
 
     init(
         seed: UInt64, log: @escaping (inout LogConfiguration) -> Void = { _ in },
@@ -83,9 +80,7 @@ final class SimulatedNode {
     // MARK: Starting and stopping
 
     /// Starts the log and the engine in the same order as `DqliteNode`.
-    ///
-    /// - Parameter opened: Receives the log before anything else uses it.
-    func start(opened: (Log) throws -> Void = { _ in }) throws {
+    func start() throws {
         self.starts += 1
         try FileManager.default.createDirectory(atPath: self.directory, withIntermediateDirectories: true)
         var logConfiguration = LogConfiguration()
@@ -93,15 +88,10 @@ final class SimulatedNode {
         let log = try Log(fileSystem: self.disk, configuration: logConfiguration)
         self.log = log
         do {
-            try opened(log)
-            let local = LocalReplicator(log: log) { [reports] reason in reports.add { $0.logFailures.append(reason) } }
-            let replicator = TrialReplicator(
-                local, files: self.files, peersCommit: self.peersCommit, defect: self.defect, seed: UInt64(self.starts))
-            self.replicator = replicator
-            let skipsRedo = self.defect == .skipsRedo
-            let checkpoints = log.status.checkpoints.mapValues {
-                CheckpointProgress(intent: $0.intent, done: skipsRedo ? $0.intent : $0.done)
+            let replicator = LocalReplicator(log: log, files: self.files) { [reports] reason in
+                reports.add { $0.logFailures.append(reason) }
             }
+            let checkpoints = log.status.checkpoints.mapValues { CheckpointProgress(intent: $0.intent, done: $0.done) }
             var configuration = EngineConfiguration(directory: self.files.directory)
             configuration.fileCalls = self.files.calls
             configuration.writeTimeout = .seconds(60)
@@ -110,7 +100,7 @@ final class SimulatedNode {
                 [reports] event in reports.add { $0.events.append(event) }
             }
             self.engine = engine
-            self.obstacle = try replicator.start(engine)
+            self.obstacle = try replicator.start(engine, nodeID: NodeID(1))
         } catch {
             self.discard()
             throw error
@@ -119,14 +109,15 @@ final class SimulatedNode {
 
     /// Stops the node cleanly, so that the files have all committed pages.
     func stop() {
-        self.replicator?.flush()
+        // This call waits until its record is durable. All earlier entries are durable by then.
+        try? self.log?.saveCheckpoint(of: "none", CheckpointProgress())
         self.discard()
     }
 
     private func discard() {
         self.engine?.close()
         self.log?.close()
-        (self.engine, self.log, self.replicator) = (nil, nil, nil)
+        (self.engine, self.log) = (nil, nil)
     }
 
     /// Simulates a power failure or, if `killed` is `true`, a killed process. Then prepares the disk for the next
