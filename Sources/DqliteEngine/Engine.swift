@@ -20,7 +20,7 @@ internal import Synchronization
 /// ``init(configuration:replicator:checkpoints:events:)``.
 ///
 /// The engine runs SQL on its own threads, except for brief statements if
-/// ``EngineConfiguration/runsShortReadsOnCaller`` is set. It does not change global SQLite state (no `sqlite3_config`)
+/// ``EngineConfiguration/callerMayRunSQL`` allows it. It does not change global SQLite state (no `sqlite3_config`)
 /// unless you call ``limitMemory(to:)``, so the application may use SQLite too.
 package final class Engine: Sendable {
     struct OpenDatabase {

@@ -4,26 +4,27 @@ package import DqliteRaft
 
 /// The directory, limits, and options of an ``Engine``.
 package struct EngineConfiguration: Sendable {
+    /// A node takes its defaults from here, so the tests of the engine run with the settings that users have.
+    package static let defaults = EngineConfiguration(directory: "")
+
     /// The directory that contains the database files. The engine creates the directory if it is missing, but not its
     /// parent.
     package var directory: String
-    /// Whether short reads, and brief inserts in open transactions, run on the thread that requests them; see
+    /// Returns whether short reads, and brief inserts in open transactions, may now run on the calling thread; see
     /// ``EngineSession/run(_:revision:request:sizeLimit:isCurrent:write:)``. Such reads take at most a few hundred
     /// microseconds and do not wait for the disk. An insert can wait for pages that are not in memory.
-    package var runsShortReadsOnCaller = false
-    /// Returns whether the calling thread may run SQL at this moment, if ``runsShortReadsOnCaller`` is set.
     package var callerMayRunSQL: @Sendable () -> Bool = { true }
     /// The maximum number of batches that a database has in flight. A value above 1 helps if replication takes
     /// milliseconds.
     package var batchesInFlight = 1
     /// The maximum total size of the pages that a transaction changes, in bytes. A larger transaction fails with
     /// SQLITE_FULL (13). Writers also wait while this many bytes are waiting to be replicated.
-    package var maximumTransactionSize = 64 << 20
+    package var maximumTransactionSize = Self.largestTransaction
     /// The number of committed page images, of 4 KiB each, that a database file may lack before a checkpoint starts.
     package var checkpointPages = 4096
     /// The number of images up to which a database with scattered changes may postpone its checkpoint, while it keeps
-    /// only the newest image of each page. Zero means that none does.
-    package var postponedPages = 0
+    /// only the newest image of each page. Zero means that none does. A restart redoes 128 MiB in about a second.
+    package var postponedPages = (128 << 20) / 4096
     /// The time after which committed pages are copied into the file even if there are only a few. Otherwise, an idle
     /// database would prevent the log from removing old entries.
     package var checkpointIdleLimit: Duration = .seconds(30)
@@ -135,18 +136,18 @@ package struct EngineConfiguration: Sendable {
     package var nodeName = "this node"
 
     /// The limit for a transaction in a cluster without parts, and for the pages that wait for a batch, in bytes.
-    package var maximumEntrySize = Int.max
+    package var maximumEntrySize = 64 << 20
     /// The number of pages in a part. With its header, a part fits into a message of 1 MiB.
     package var partPages = 248
     /// The number of pages of a transaction above which it keeps them on the disk.
     package var memoryPages = 4096
     /// Whether a database exceeds ``batchesInFlight`` while commits are slow, and lets batches wait for queued writers.
-    package var pacesBatches = false
+    package var pacesBatches = true
     /// Whether a statement may exceed ``maximumTemporarySize`` by twice the size of its database.
-    package var temporarySizeGrows = false
+    package var temporarySizeGrows = true
 
-    /// The time after which a running request is reported as slow, or `nil` if none is.
-    package var slowStatement: Duration?
+    /// The time after which a running request is reported as slow.
+    package var slowStatement: Duration = .seconds(1)
     /// The number after which those of the sessions begin.
     package var sessionNumberBase: UInt64 = 0
 

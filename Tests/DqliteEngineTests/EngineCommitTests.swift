@@ -161,7 +161,7 @@ struct EngineCommitTests {
 
     @Test("short reads finish on the caller's thread, and long reads move to another thread")
     func shortReadsOnCallersThread() throws {
-        let engine = try TestEngine { $0.runsShortReadsOnCaller = true }
+        let engine = try TestEngine()
         for encoding in [WireEncoding.dqlite, .protobuf] {
             let session = try engine.session("test", encoding)
             try session.exec("CREATE TABLE IF NOT EXISTS t (a INTEGER PRIMARY KEY); INSERT INTO t VALUES (NULL)")

@@ -8,7 +8,7 @@ import Testing
 /// An event loop runs a read itself if every instruction of the read is brief.
 @Suite("Reads on the caller's thread") struct EnginePlacementTests {
     private static func engine(_ sql: String) throws -> TestEngine {
-        let engine = try TestEngine { $0.runsShortReadsOnCaller = true }
+        let engine = try TestEngine()
         try engine.session().exec(sql)
         return engine
     }
@@ -44,7 +44,6 @@ import Testing
 
     @Test func readLeavesThreadThatMayNotRunSQL() throws {
         let engine = try TestEngine {
-            $0.runsShortReadsOnCaller = true
             $0.callerMayRunSQL = { false }
         }
         let session = try engine.session()

@@ -140,7 +140,7 @@ struct EngineReaderTests {
 
     @Test("the last run of a statement decides whether the next one starts on the caller's thread")
     func lastRunDecides() throws {
-        let engine = try self.engine { $0.runsShortReadsOnCaller = true }
+        let engine = try self.engine()
         let session = try engine.session()
         let numbers = "WITH RECURSIVE c (x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c WHERE x < ?) SELECT"
         for (sql, reads) in [("\(numbers) count(*) FROM c", 1), ("\(numbers) x FROM c", 0)] {

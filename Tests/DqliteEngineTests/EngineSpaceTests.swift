@@ -24,7 +24,7 @@ struct EngineSpaceTests {
 
     /// Returns an engine that writes no checkpoints, on a disk with `free` bytes besides the cushion.
     private func engine(
-        free: Int, version: ClusterVersion = .oldest, _ change: (inout EngineConfiguration) -> Void = { _ in }
+        free: Int, version: ClusterVersion = .newest, _ change: (inout EngineConfiguration) -> Void = { _ in }
     ) throws -> TestEngine {
         self.disk.free.store(free + (1 << 20), ordering: .relaxed)
         return try TestEngine(version: version) { [disk] in

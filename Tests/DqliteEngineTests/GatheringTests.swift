@@ -10,7 +10,7 @@ import Testing
     ) throws -> (engine: TestEngine, sessions: [TestSession], responses: [CollectingSink]) {
         let engine = try TestEngine {
             $0.time = { time.now }
-            ($0.pacesBatches, $0.respondsEarly) = (true, respondsEarly)
+            $0.respondsEarly = respondsEarly
         }
         engine.log.change { $0.commitsImmediately = false }
         let sessions = try (0...statements.count).map { _ in try engine.session() }

@@ -57,7 +57,7 @@ import Testing
 
     @Test(arguments: [WireEncoding.dqlite, .protobuf])
     func responseEqualsThatOfSession(encoding: WireEncoding) throws {
-        let engine = try TestEngine { $0.runsShortReadsOnCaller = true }
+        let engine = try TestEngine()
         let session = try engine.session("test", encoding)
         try session.exec(
             """
@@ -129,7 +129,7 @@ private struct TestDatabase {
 
     /// Creates a table, and runs a query until it can run on the calling thread.
     init(compiling sql: String, _ parameters: [Value] = []) throws {
-        self.engine = try TestEngine { $0.runsShortReadsOnCaller = true }
+        self.engine = try TestEngine()
         self.session = try self.engine.session("test", .protobuf, isStateless: true)
         try self.session.exec(
             "CREATE TABLE t (a INTEGER PRIMARY KEY, b); INSERT INTO t VALUES (1, 'é'), (2, x'00ff')")

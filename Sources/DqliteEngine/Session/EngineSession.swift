@@ -158,9 +158,7 @@ package final class EngineSession: Sendable {
     ) {
         let operation: Execution
         do { operation = try decode() } catch { return sink.failure(error) }
-        let mayRun =
-            mayUseCaller && operation.kind != .prepare && self.runner.configuration.runsShortReadsOnCaller
-            && self.runner.configuration.callerMayRunSQL()
+        let mayRun = mayUseCaller && operation.kind != .prepare && self.runner.configuration.callerMayRunSQL()
         self.act {
             $0.run(operation, as: operation.firstSlice, timeout: timeout, now: self.clock.now, mayRun: mayRun)
         }

@@ -112,7 +112,7 @@ extension Database {
     fileprivate func readImmediately<Result>(
         isCurrent: Bool, _ find: (Reader) -> Statement?, run: (Reader, Statement) -> Result?
     ) -> Result? {
-        guard self.parts.configuration.runsShortReadsOnCaller, let reader = self.takeReader() else { return nil }
+        guard let reader = self.takeReader() else { return nil }
         defer { self.returnReader(reader) }
         let connection = reader.connection
         guard reader.connection.definitions?.isOutdated != true, let statement = find(reader), statement.traits.isEmpty,

@@ -25,8 +25,7 @@ extension StatementRunner {
             self.database.reportLockTimeout(of: self.number, ifHeldFor: waited / 8)
         // Clients also enforce their timeouts by interrupting their requests.
         case .interrupted:
-            guard let slow = self.configuration.slowStatement else { return }
-            self.database.reportLockTimeout(of: self.number, ifHeldFor: slow)
+            self.database.reportLockTimeout(of: self.number, ifHeldFor: self.configuration.slowStatement)
         default: break
         }
     }

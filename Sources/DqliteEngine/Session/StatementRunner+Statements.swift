@@ -227,7 +227,7 @@ extension StatementRunner {
             execution.run.hasSavepoint = true
         }
         // Examine a write before it runs, because EXPLAIN resets the number of changed rows.
-        if connection.view == .overlay, self.configuration.runsShortReadsOnCaller, traits.contains(.changesRows),
+        if connection.view == .overlay, traits.contains(.changesRows),
             !connection.isInAutocommit, !statement.isLong, !execution.context.isBatch
         {
             statement.examine(on: connection)
@@ -305,7 +305,7 @@ extension StatementRunner {
         statement.isLong = connection.progress.end()
         if connection.view == .overlay, connection.takeWait() { statement.isLong = true }
         let traits = statement.traits
-        if connection.view == .committed, self.configuration.runsShortReadsOnCaller, !statement.isLong {
+        if connection.view == .committed, !statement.isLong {
             statement.examine(on: connection)
         }
         if self.holdsSnapshot, statement.readsMoreThanPages(on: connection) { self.snapshot.noteUnrecordedRead() }

@@ -48,7 +48,7 @@ struct ComparisonTrial {
             // is no longer valid would fail only after it has locked the database.
             $0.statementCacheCapacity = 0
             $0.maximumIdleWriters = self.closesConnections ? 1 : 256
-            $0.runsShortReadsOnCaller = self.seed % 3 == 0
+            if self.seed % 3 == 0 { $0.callerMayRunSQL = { false } }
             $0.definitions = definitions
         }
         engine.log.change { $0.commitsImmediately = false }

@@ -29,7 +29,7 @@ final class MemoryReplicator: Replicator {
         /// The demand of each proposal.
         var demands: [SpaceDemand] = []
         var footprint = LogFootprint()
-        var version = ClusterVersion.oldest
+        var version = ClusterVersion.newest
         var hasOtherCopies = false
         /// The number of bytes that the other nodes can store.
         var spaceOfOthers = Int.max

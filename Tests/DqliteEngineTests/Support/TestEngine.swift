@@ -16,7 +16,7 @@ final class TestEngine: Sendable {
     /// - Parameter earlier: A closed or abandoned engine, whose files and log this one takes over.
     init(
         after earlier: TestEngine? = nil, log: MemoryReplicator? = nil, leads: Bool = true,
-        version: ClusterVersion = .oldest, hasOtherCopies: Bool = false,
+        version: ClusterVersion = .newest, hasOtherCopies: Bool = false,
         _ change: (inout EngineConfiguration) -> Void = { _ in }
     ) throws {
         self.directory =
@@ -34,7 +34,7 @@ final class TestEngine: Sendable {
 
     /// Returns an engine that has run `sql`. Later writes are committed only when the test calls `log.commit()`.
     static func holdingCommits(
-        after sql: String, version: ClusterVersion = .oldest, _ change: (inout EngineConfiguration) -> Void
+        after sql: String, version: ClusterVersion = .newest, _ change: (inout EngineConfiguration) -> Void
     ) throws -> TestEngine {
         let engine = try TestEngine(version: version, change)
         try engine.session().exec(sql)

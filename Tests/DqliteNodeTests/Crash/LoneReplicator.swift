@@ -5,7 +5,7 @@ import DqliteRaft
 protocol LoneReplicator: Replicator {}
 
 extension LoneReplicator {
-    var clusterVersion: ClusterVersion { .oldest }
+    var clusterVersion: ClusterVersion { .newest }
     var hasOtherCopies: Bool { false }
 
     func removed(_ database: String) {}

@@ -31,18 +31,9 @@ struct StorageConfigurationTests {
         let (engine, expected) = (
             configuration.engine(of: NodeID(0), in: "databases"), EngineConfiguration(directory: "databases")
         )
-        #expect(engine.directory == expected.directory)
-        #expect(engine.batchesInFlight == expected.batchesInFlight)
-        #expect(engine.maximumTransactionSize == EngineConfiguration.largestTransaction)
-        #expect(engine.maximumEntrySize == expected.maximumTransactionSize)
-        #expect(engine.pacesBatches && engine.temporarySizeGrows)
-        #expect(engine.maximumStatementDuration == expected.maximumStatementDuration)
-        #expect(engine.maximumTransactionDuration == expected.maximumTransactionDuration)
-        #expect(engine.transactionIdleLimit == expected.transactionIdleLimit)
-        #expect(engine.softMemoryLimit == expected.softMemoryLimit)
-        #expect(engine.hardMemoryLimit == expected.hardMemoryLimit)
-        #expect(engine.checkpointPages == expected.checkpointPages)
-        #expect(engine.checkpointIdleLimit == expected.checkpointIdleLimit)
+        let differences = zip(Mirror(reflecting: engine).children, Mirror(reflecting: expected).children)
+            .filter { "\($0.value)" != "\($1.value)" }
+        #expect(differences.map(\.0.label) == ["sessionNumberBase"])
         #expect(configuration.log == LogConfiguration())
     }
 

@@ -10,7 +10,6 @@ extension DqliteNodeConfiguration {
         var engine = EngineConfiguration(directory: directory)
         engine.writeTimeout = self.timeouts.write
         engine.maximumDatabases = self.limits.databases
-        engine.runsShortReadsOnCaller = true
         engine.callerMayRunSQL = { !PeerEventLoop.isSharedWithCaller }
         engine.batchesInFlight = self.storage.batchesInFlight
         engine.maximumTransactionSize = self.storage.maximumTransactionSize
@@ -34,10 +33,8 @@ extension DqliteNodeConfiguration {
         // golden ratio keeps the shares of small IDs far apart.
         let share = 1 - Double((id.rawValue &* 0x9e37_79b9_7f4a_7c15) >> 48) / Double(4 << 16)
         engine.checkpointPages = Int((Double(min(self.storage.checkpointPages, 1 << 40)) * share).rounded(.up))
-        if self.storage.chosen.checkpointPages == nil {
-            // A restart redoes 128 MiB of entries in about a second.
-            engine.postponedPages = Int(Double(min(self.log.maximumLogSize / 4, 128 << 20) / 4096) * share)
-        }
+        let postponed = Double(min(self.log.maximumLogSize / 4 / 4096, engine.postponedPages)) * share
+        engine.postponedPages = self.storage.chosen.checkpointPages == nil ? Int(postponed) : 0
         engine.checkpointIdleLimit = self.storage.checkpointIdleLimit * share
         return engine
     }

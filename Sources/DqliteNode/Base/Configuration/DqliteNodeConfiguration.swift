@@ -229,7 +229,7 @@ public struct DqliteNodeConfiguration: Sendable {
         /// has read it.
         public var dumps = 8
         /// The maximum number of databases on the node.
-        public var databases = 1024
+        public var databases: Int = EngineConfiguration.defaults.maximumDatabases
 
         var memory = AvailableMemory()
         private var chosenRequestBytes: Int?
@@ -243,7 +243,7 @@ public struct DqliteNodeConfiguration: Sendable {
         /// How long the node waits for the handshake of TLS and the first 8 bytes before it closes a connection.
         public var handshake = Duration.seconds(10)
         /// How long a request waits for the write lock of a database before it fails with Failure 5 (SQLITE_BUSY).
-        public var write = Duration.seconds(5)
+        public var write: Duration = EngineConfiguration.defaults.writeTimeout
         /// How long a client may take to receive each 256 KiB of a dump before the node closes the connection.
         public var dump = Duration.seconds(30)
         /// How long the node waits for running requests on a graceful shutdown before it interrupts them. If the task
@@ -263,7 +263,7 @@ public struct DqliteNodeConfiguration: Sendable {
         /// The maximum number of batches that a database replicates concurrently. If you do not set it, it is 1 while
         /// commits take up to 10 ms, and 16 while they take longer.
         public var batchesInFlight: Int {
-            get { self.chosen.batchesInFlight ?? 1 }
+            get { self.chosen.batchesInFlight ?? EngineConfiguration.defaults.batchesInFlight }
             set { self.chosen.batchesInFlight = newValue }
         }
         /// The maximum size of the pages that a transaction changes, in bytes: from 64 KiB to 16 GiB, which is the
@@ -271,25 +271,26 @@ public struct DqliteNodeConfiguration: Sendable {
         ///
         /// Until a cluster has version 3, the default is 64 MiB, and the maximum is 1 GiB.
         public var maximumTransactionSize: Int {
-            get { self.chosen.maximumTransactionSize ?? EngineConfiguration.largestTransaction }
+            get { self.chosen.maximumTransactionSize ?? EngineConfiguration.defaults.maximumTransactionSize }
             set { self.chosen.maximumTransactionSize = newValue }
         }
         /// The limit for a transaction that has to fit into one entry of the log, in bytes.
         var maximumEntrySize: Int {
-            self.chosen.maximumTransactionSize.map { max(0, min($0, 1 << 30)) } ?? self.memory.share(8, usual: 64 << 20)
+            self.chosen.maximumTransactionSize.map { max(0, min($0, 1 << 30)) }
+                ?? self.memory.share(8, usual: EngineConfiguration.defaults.maximumEntrySize)
         }
         /// How long a request may run before it fails with SQLITE_INTERRUPT (9). The time in which the client does not
         /// read the result does not count.
-        public var maximumStatementDuration = Duration.seconds(600)
+        public var maximumStatementDuration: Duration = EngineConfiguration.defaults.maximumStatementDuration
         /// How long a request may run until the node logs its SQL. Waits for the write lock and for the client do not
         /// count.
-        public var slowStatement = Duration.seconds(1)
+        public var slowStatement: Duration = EngineConfiguration.defaults.slowStatement
         /// How long a transaction may be open before it is rolled back. Its next request then fails with
         /// SQLITE_ABORT_ROLLBACK (516). A writing statement in autocommit mode has the same limit.
-        public var maximumTransactionDuration = Duration.seconds(600)
+        public var maximumTransactionDuration: Duration = EngineConfiguration.defaults.maximumTransactionDuration
         /// How long an open transaction may be idle before it is rolled back. Its next request then fails with
         /// SQLITE_ABORT_ROLLBACK (516).
-        public var transactionIdleLimit = Duration.seconds(60)
+        public var transactionIdleLimit: Duration = EngineConfiguration.defaults.transactionIdleLimit
         /// Whether the transactions of clients with the dqlite encoding, such as go-dqlite, share their commits. Once
         /// such a transaction holds the write lock, its statements can return data that is not committed yet. COMMIT
         /// and ROLLBACK wait for that data, and fail if it is lost.
@@ -299,7 +300,10 @@ public struct DqliteNodeConfiguration: Sendable {
         /// The default is 48 MiB.
         public var softMemoryLimit: Int {
             get {
-                self.chosen.softMemoryLimit ?? min(self.hardMemoryLimit, self.memory.share(16, usual: 48 << 20))
+                self.chosen.softMemoryLimit
+                    ?? min(
+                        self.hardMemoryLimit, self.memory.share(16, usual: EngineConfiguration.defaults.softMemoryLimit)
+                    )
             }
             set { self.chosen.softMemoryLimit = newValue }
         }
@@ -311,7 +315,8 @@ public struct DqliteNodeConfiguration: Sendable {
         public var hardMemoryLimit: Int {
             get {
                 self.chosen.hardMemoryLimit
-                    ?? self.memory.share(4, usual: 256 << 20, atLeast: self.chosen.softMemoryLimit)
+                    ?? self.memory.share(
+                        4, usual: EngineConfiguration.defaults.hardMemoryLimit, atLeast: self.chosen.softMemoryLimit)
             }
             set { self.chosen.hardMemoryLimit = newValue }
         }
@@ -320,7 +325,8 @@ public struct DqliteNodeConfiguration: Sendable {
         /// only after a call to ``DqliteNode/limitSQLiteMemory(to:)``. The default is 256 MiB.
         public var maximumStatementMemory: Int {
             get {
-                self.chosen.maximumStatementMemory ?? self.memory.share(8, usual: 256 << 20)
+                self.chosen.maximumStatementMemory
+                    ?? self.memory.share(8, usual: EngineConfiguration.defaults.maximumStatementMemory)
             }
             set { self.chosen.maximumStatementMemory = newValue }
         }
@@ -329,7 +335,9 @@ public struct DqliteNodeConfiguration: Sendable {
         public var maximumConnectionMemory: Int {
             get {
                 self.chosen.maximumConnectionMemory
-                    ?? self.memory.share(4, usual: 512 << 20, atLeast: self.maximumStatementMemory)
+                    ?? self.memory.share(
+                        4, usual: EngineConfiguration.defaults.maximumConnectionMemory,
+                        atLeast: self.maximumStatementMemory)
             }
             set { self.chosen.maximumConnectionMemory = newValue }
         }
@@ -347,7 +355,7 @@ public struct DqliteNodeConfiguration: Sendable {
         /// for indexes that it creates for a single statement, and for TEMP tables. A statement that needs more fails
         /// with SQLITE_FULL (13). If you do not set it, a statement may exceed 4 GiB by twice the size of its database.
         public var maximumTemporarySize: Int {
-            get { self.chosen.maximumTemporarySize ?? 4 << 30 }
+            get { self.chosen.maximumTemporarySize ?? EngineConfiguration.defaults.maximumTemporarySize }
             set { self.chosen.maximumTemporarySize = newValue }
         }
         /// The number of committed pages of 4 KiB that the database file may lack before a checkpoint copies them
@@ -358,12 +366,15 @@ public struct DqliteNodeConfiguration: Sendable {
         /// waits longer if its changes are scattered over its file: until its pages need three eighths of that limit,
         /// or its entries 128 MiB or a quarter of ``maximumLogSize``.
         public var checkpointPages: Int {
-            get { self.chosen.checkpointPages ?? max(1, min(4096, self.hardMemoryLimit / 8 / 4096)) }
+            get {
+                self.chosen.checkpointPages
+                    ?? max(1, min(EngineConfiguration.defaults.checkpointPages, self.hardMemoryLimit / 8 / 4096))
+            }
             set { self.chosen.checkpointPages = newValue }
         }
         /// The time after which a checkpoint runs regardless of the number of pages. Otherwise, an idle database would
         /// prevent the log from being truncated.
-        public var checkpointIdleLimit = Duration.seconds(30)
+        public var checkpointIdleLimit: Duration = EngineConfiguration.defaults.checkpointIdleLimit
         /// The size of the log, in bytes, above which entries are removed even if lagging members still need them: at
         /// least 128 MiB. The log always keeps entries that a database file lacks. While a member is catching up, the
         /// log keeps its entries too, and limits writes to 1 MiB per second instead.

@@ -69,6 +69,9 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         configuration.newSchemaVersion = { [unowned self] in Int32(1 + self.cluster.random.below(1 << 30)) }
         if self.cluster.seed.isMultiple(of: 5) { configuration.maximumIdleDatabases = 1 }
         configuration.checkpointPages = plan.checkpointPages
+        // This is the ratio of the defaults.
+        configuration.postponedPages = 8 * plan.checkpointPages
+        if self.cluster.seed.isMultiple(of: 7) { configuration.callerMayRunSQL = { false } }
         configuration.checkpointIdleLimit = .microseconds((plan.checkpointInterval ?? .seconds(1)).microseconds)
         if self.cluster.seed.isMultiple(of: 3) { configuration.maximumReceiptMemory = 1024 }
         configuration.maximumTransactionSize = 64 * self.pageSize
