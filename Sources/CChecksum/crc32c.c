@@ -31,7 +31,7 @@ static void prepare(void) {
 }
 
 // Adds 8 bytes with an instruction of the processor. Assembly needs no compiler flags, unlike the intrinsics.
-static inline uint64_t add_word(uint64_t crc, const uint8_t *bytes) {
+__attribute__((always_inline)) static inline uint64_t add_word(uint64_t crc, const uint8_t *bytes) {
     uint64_t word;
     memcpy(&word, bytes, sizeof word);
 #if defined(__x86_64__)

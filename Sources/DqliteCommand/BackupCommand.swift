@@ -15,7 +15,10 @@ struct BackupCommand: AsyncParsableCommand {
             Clients can use the database in the meantime.
             """)
 
-    @OptionGroup var database: DatabaseOptions
+    @OptionGroup var cluster: ClusterOptions
+
+    @Argument(help: "The name of the database.")
+    var name: String
 
     @Argument(help: "The file to write. It cannot be a symbolic link, a pipe, or a device.", completion: .file())
     var file: String
@@ -43,18 +46,18 @@ struct BackupCommand: AsyncParsableCommand {
         let definitions = try self.extensions.load()
         let line = ProgressLine("Looking for the leader")
         defer { line.end() }
-        try await cancelingOnSignals { [database, path = self.file, timeout = self.stallTimeout ?? .seconds(20)] in
+        try await cancelingOnSignals { [cluster, name, path = self.file, timeout = self.stallTimeout ?? .seconds(20)] in
             try PartialFile.checkIsOutsideOfData(path)
             let file = try PartialFile(path)
             defer { file.discard() }
-            let (address, pages) = try await database.withConnection { connection in
+            let (address, pages) = try await cluster.withConnection(to: name) { connection in
                 // Unlike a dump, a query makes sure that the node has all committed changes.
                 let pages = try await connection.query("PRAGMA page_count").decode(Int.self).collect()
                 return (connection.address, pages.first ?? 0)
             }
             line.work.report("Waiting for the node to copy the database")
             let download = Download(
-                database: database.name, address: address, configuration: try database.cluster.connection(), file: file
+                database: name, address: address, configuration: try cluster.connection(), file: file
             ) { size in
                 line.work.report("Receiving the database", done: size, of: max(size, pages * 4096))
             }
@@ -68,8 +71,8 @@ struct BackupCommand: AsyncParsableCommand {
             line.work.report("Checking the copy")
             do { try await file.finish(with: definitions, recorded: []) } catch let error as DqliteNodeError {
                 // The nodes may have replaced a function or a collation of SQLite.
-                let recorded = try? await database.cluster.withCluster {
-                    try await $0.definitions(of: database.name, at: address)
+                let recorded = try? await cluster.withCluster {
+                    try await $0.definitions(of: name, at: address)
                 }
                 guard let recorded, !recorded.isEmpty else { throw error }
                 try await file.finish(with: definitions, recorded: recorded)

@@ -23,7 +23,10 @@ struct SQLCommand: AsyncParsableCommand {
     /// The most input that the command keeps, to begin again if the leader rejects the first statement.
     private static let maximumRepeatedInput = 16 << 20
 
-    @OptionGroup var database: DatabaseOptions
+    @OptionGroup var cluster: ClusterOptions
+
+    @Argument(help: "The name of the database.")
+    var name: String
 
     @Argument(help: "The statements, separated by semicolons. Without them, the command reads standard input.")
     var sql: String?
@@ -68,7 +71,7 @@ struct SQLCommand: AsyncParsableCommand {
     func run() async throws {
         if self.watch, let sql = self.sql {
             let watch = try QueryWatch(Self.bytes(ofArgument: sql), formatter: self.formatter)
-            return try await self.database.cluster.withClient(of: self.database.name) { try await watch.run(with: $0) }
+            return try await self.cluster.withClient(of: self.name) { try await watch.run(with: $0) }
         }
         if self.sql == nil, Keyboard.isPresent, Terminal.isOutput {
             var shell = Shell(self)
@@ -113,10 +116,10 @@ struct SQLCommand: AsyncParsableCommand {
     func withRunner<Value: Sendable>(
         formatter: CellFormatter, _ body: (ScriptRunner) async throws -> Value
     ) async throws -> Value {
-        try await self.database.withConnection { connection in
+        try await self.cluster.withConnection(to: self.name) { connection in
             try await body(
                 ScriptRunner(
-                    connection: connection, database: self.database.name, formatter: formatter,
+                    connection: connection, database: self.name, formatter: formatter,
                     splitsTransactions: self.splitTransactions))
         }
     }

@@ -12,14 +12,14 @@ extension UnsafeRawBufferPointer {
     /// A new segment consists mostly of zeros, so this skips large parts of them with `memcmp`.
     var sizeWithoutTrailingZeros: Int {
         var end = self.count
-        while end > 0 {
-            let part = UnsafeRawBufferPointer(rebasing: self[(end <= 65536 ? 0 : end - 65536)..<end])
+        for size in [65536, 1024, 32, 1] {
             // All bytes are zero if the first one is, and each one equals the next.
-            guard part[0] == 0, memcmp(part.baseAddress!, part.baseAddress! + 1, part.count - 1) == 0 else {
-                return end - part.count + (part.lastIndex { $0 != 0 } ?? 0) + 1
+            while end >= size, self[end - size] == 0, let base = self.baseAddress,
+                memcmp(base + end - size, base + end - size + 1, size - 1) == 0
+            {
+                end -= size
             }
-            end -= part.count
         }
-        return 0
+        return end
     }
 }

@@ -43,7 +43,8 @@ import Testing
     @Test func citedRulesExist() throws {
         var citations = 0
         for file in try SourceRulesTests.handwrittenFiles() {
-            for match in try Repository.text(of: file).matches(of: /[Rr]ules? (\d+(?:(?:, | and | to )\d+)*)/) {
+            let text = try Repository.lines(of: file).filter { $0.has("ule") }.joined(separator: "\n")
+            for match in text.matches(of: /[Rr]ules? (\d+(?:(?:, | and | to )\d+)*)/) {
                 for number in match.1.split(whereSeparator: { !$0.isNumber }).compactMap({ Int($0) }) {
                     #expect(self.numbers.contains(number), "\(file) cites rule \(number)")
                     citations += 1

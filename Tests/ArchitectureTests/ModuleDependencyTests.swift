@@ -82,10 +82,10 @@ import Testing
 
     /// A public declaration is a promise. A product exposes the modules that it imports in public.
     @Test func onlyProductsAndWhatTheyExposeArePublic() throws {
-        func code(of module: String) throws -> [Substring] {
+        func code(of module: String) throws -> [String] {
             try Repository.swiftFiles(under: (module == "QueryGeneration" ? "Generator/" : "Sources/") + module).flatMap
             {
-                try Repository.code(of: $0).split(separator: "\n").filter { $0.contains("public") }
+                try Repository.lines(of: $0).filter { $0.has("public") && !$0.begins(with: "//") }
             }
         }
         let products = try Repository.text(of: "Package.swift").matches(of: /\.library\(name: "(Dqlite\w*)"/)

@@ -1,4 +1,5 @@
 import Foundation
+import Synchronization
 
 /// The source files that the tests were built from.
 enum Repository {
@@ -17,15 +18,34 @@ enum Repository {
         try String(contentsOfFile: Self.root + "/" + file, encoding: .utf8)
     }
 
+    private static let cache = Mutex<[String: [String]]>([:])
+
+    /// Returns the lines of a file. Each file is read once, and split as bytes, because many rules examine all files.
+    static func lines(of file: String) throws -> [String] {
+        try Self.cache.withLock { cache in
+            if let lines = cache[file] { return lines }
+            let lines = try Self.text(of: file).withCString { start in
+                var (lines, rest) = ([String](), start)
+                while let end = strchr(rest, 0x0a).map({ UnsafePointer($0) }) {
+                    lines.append(
+                        String(decoding: UnsafeRawBufferPointer(start: rest, count: end - rest), as: UTF8.self))
+                    rest = end + 1
+                }
+                return lines + [String(cString: rest)]
+            }
+            cache[file] = lines
+            return lines
+        }
+    }
+
     /// Returns a file without its lines of comments.
     static func code(of file: String) throws -> String {
-        try Self.text(of: file).split(separator: "\n").filter { !$0.drop { $0 == " " }.hasPrefix("//") }
-            .joined(separator: "\n")
+        try Self.lines(of: file).filter { !$0.isEmpty && !$0.begins(with: "//") }.joined(separator: "\n")
     }
 
     /// Returns the modules that a file imports.
     static func imports(of file: String) throws -> [String] {
-        try Self.text(of: file).split(separator: "\n").compactMap { line in
+        try Self.lines(of: file).filter { $0.has("import ") }.compactMap { line in
             var words = line.split(separator: " ").drop { $0.hasPrefix("@") }
             if let first = words.first, ["public", "package", "internal", "private", "fileprivate"].contains(first) {
                 words = words.dropFirst()
@@ -39,6 +59,14 @@ enum Repository {
 }
 
 extension String {
+    /// Like `contains`, which is many times slower because it compares characters.
+    func has(_ part: String) -> Bool { strstr(self, part) != nil }
+
+    /// Like `hasPrefix`, but ignores the indentation.
+    func begins(with prefix: String) -> Bool {
+        self.withCString { strncmp($0 + strspn($0, " "), prefix, prefix.utf8.count) == 0 }
+    }
+
     fileprivate func trimmingSuffix(_ suffix: String) -> String {
         self.hasSuffix(suffix) ? String(self.dropLast(suffix.count)) : self
     }

@@ -14,16 +14,16 @@ import Testing
 
     @Test func filesHaveAtMost600Lines() throws {
         for file in try Self.handwrittenFiles() {
-            let lines = try Repository.text(of: file).split(separator: "\n", omittingEmptySubsequences: false).count
+            let lines = try Repository.lines(of: file).count
             #expect(lines <= 600, "\(file) has \(lines) lines; split it by topic")
         }
     }
 
     @Test func uncheckedSendableHasAReason() throws {
         for file in try Self.handwrittenFiles() where !file.hasSuffix("SourceRulesTests.swift") {
-            let lines = try Repository.text(of: file).split(separator: "\n", omittingEmptySubsequences: false)
+            let lines = try Repository.lines(of: file)
             for (index, line) in lines.enumerated()
-            where line.contains("@unchecked Sendable") || line.contains("nonisolated(unsafe)") {
+            where line.has("@unchecked Sendable") || line.has("nonisolated(unsafe)") {
                 let context = lines[max(0, index - 4)...index]
                 #expect(
                     context.contains { $0.contains("//") },
@@ -52,10 +52,14 @@ import Testing
     /// The system time can jump by hours in both directions, so leases, elections, and timeouts must not depend on it.
     /// Backups need it, because no other clock tells their age after a restart. Certificates contain dates.
     @Test func onlyNamesAndCertificatesContainSystemTime() throws {
-        let systemTime = /CLOCK_REALTIME|gettimeofday|Date\(\)|Date\.now|timeIntervalSinceNow|\btime\((nil|NULL|0)\)/
+        let systemTime = try NSRegularExpression(
+            pattern: #"CLOCK_REALTIME|gettimeofday|Date\(\)|Date\.now|timeIntervalSinceNow|\btime\((nil|NULL|0)\)"#)
         let files = try FileManager.default.subpathsOfDirectory(atPath: Repository.root + "/Sources")
             .filter { $0.hasSuffix(".swift") || $0.hasSuffix(".c") || $0.hasSuffix(".h") }
-            .filter { try Repository.text(of: "Sources/" + $0).contains(systemTime) }
+            .filter { file in
+                let text = try Repository.text(of: "Sources/" + file)
+                return systemTime.firstMatch(in: text, range: NSRange(text.startIndex..., in: text)) != nil
+            }
         #expect(
             files.sorted() == [
                 "DqliteCertificates/Authority.swift", "DqliteNode/Base/ClusterID+New.swift",
@@ -66,10 +70,10 @@ import Testing
     @Test func librariesDoNotPrint() throws {
         let libraries = try Repository.swiftFiles(under: "Sources").filter { !$0.hasPrefix("Sources/DqliteCommand/") }
         for file in libraries {
-            for line in try Repository.text(of: file).split(separator: "\n") {
-                let code = line.drop { $0 == " " }
-                #expect(!code.hasPrefix("print(") && !code.hasPrefix("debugPrint("), "\(file) prints: \(line)")
+            let calls = try Repository.lines(of: file).filter {
+                $0.begins(with: "print(") || $0.begins(with: "debugPrint(")
             }
+            #expect(calls.isEmpty, "\(file) prints")
         }
     }
 }

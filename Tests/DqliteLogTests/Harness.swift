@@ -135,7 +135,9 @@ struct Harness {
         var entries: [Entry] = []
         for size in sizes {
             index = index.next
-            let data = (0..<size).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ Int(index.rawValue)) | fill }
+            // The pattern repeats after 256 bytes, and copying is much faster than a loop without optimization.
+            var data = (0..<min(size, 256)).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ Int(index.rawValue)) | fill }
+            while data.count < size { data += data.prefix(size - data.count) }
             entries.append(Entry(index: index, term: self.termFiles.state.term, data: data))
         }
         try self.offer(.entries(entries))

@@ -33,7 +33,7 @@ struct Shell {
         }
         while true {
             let (isInStatement, wasInTransaction) = (await runner.isInStatement, await runner.isInTransaction)
-            let name = Terminal.safe(self.command.database.name) + (wasInTransaction ? "*" : "")
+            let name = Terminal.safe(self.command.name) + (wasInTransaction ? "*" : "")
             let prompt = (isInStatement ? String(repeating: " ", count: max(0, name.count - 3)) + "..." : name) + "> "
             var line: [UInt8]?
             switch await StandardStreams.blocking({ [editor] in editor.read(prompt: prompt) }) {

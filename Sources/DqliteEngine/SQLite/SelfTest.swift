@@ -3,6 +3,14 @@ internal import CReplicaPager
 internal import DqliteFiles
 internal import DqliteProtocol
 
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#else
+    internal import Darwin
+#endif
+
 /// Replicates a few transactions to a second database and compares the files, before the engine trusts this SQLite
 /// library with real data.
 ///
@@ -56,7 +64,9 @@ enum SelfTest {
             try Self.check(result, "run a checkpoint")
         }
         let files = try paths.map { path throws(EngineError) in try Self.content(of: path) }
-        guard files[0] == files[1], files[0].count > 4096 else {
+        // In a debug build, `==` would take longer than the rest of this test.
+        let size = files[0].count
+        guard size > 4096, files[1].count == size, memcmp(files[0], files[1], size) == 0 else {
             throw Self.failure("the files of leader and follower differ")
         }
     }

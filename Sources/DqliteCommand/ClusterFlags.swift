@@ -14,19 +14,6 @@ import NIOPosix
     import Darwin
 #endif
 
-/// The options of commands that use a database of a running cluster.
-struct DatabaseOptions: ParsableArguments {
-    @OptionGroup var cluster: ClusterOptions
-
-    @Argument(help: "The name of the database.")
-    var name: String
-
-    /// Opens a session with the leader for the duration of `body`.
-    func withConnection<Value: Sendable>(_ body: (DqliteConnection) async throws -> Value) async throws -> Value {
-        try await self.cluster.withConnection(to: self.name, body)
-    }
-}
-
 /// The options of commands that always contact a running cluster.
 typealias ClusterOptions = ClusterFlags<RequiredMembers>
 
