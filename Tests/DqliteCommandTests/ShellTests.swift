@@ -79,7 +79,7 @@
             #expect(try await shell.enter("UPDATE item SET id = 1 RETURNING id;") == "id\n--\n1\nshop> ", "\(start)")
         }
 
-        @Test(arguments: [true, false])
+        @Test(arguments: sampled([true, false]))
         func inputOfFailedTransactionNeverRuns(hasEditor: Bool) async throws {
             try await Node.with { node in
                 _ = try await node.sql(Self.rows)

@@ -1,5 +1,6 @@
 import DqliteProtocol
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
@@ -93,7 +94,7 @@ struct EngineLimitTests {
         #expect(try session.query("SELECT length(zeroblob(60000000))").rows == [[.integer(60_000_000)]])
     }
 
-    @Test("the more instructions a statement has, the smaller its values must be")
+    @Test("the more instructions a statement has, the smaller its values must be", .fullSizeOnly)
     func longStatements() throws {
         let engine = try TestEngine()
         let session = try engine.session()

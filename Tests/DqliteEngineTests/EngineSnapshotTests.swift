@@ -1,5 +1,6 @@
 import DqliteProtocol
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
@@ -94,7 +95,7 @@ struct EngineSnapshotTests {
         _ = try TestSession.result(of: waiting)
     }
 
-    @Test(arguments: [false, true]) func snapshotHasTheLimitsOfATransaction(ofMemory: Bool) throws {
+    @Test(arguments: sampled([false, true])) func snapshotHasTheLimitsOfATransaction(ofMemory: Bool) throws {
         let engine = try TestEngine { configuration in
             if ofMemory {
                 (configuration.softMemoryLimit, configuration.hardMemoryLimit) = (1 << 20, 2 << 20)

@@ -1,5 +1,6 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
@@ -9,7 +10,7 @@ import Testing
 @Suite("Speculation", .serialized)
 struct SpeculationTests {
     static let first = ProcessInfo.processInfo.environment["SEED"].flatMap(UInt64.init) ?? 1
-    static let trials = ProcessInfo.processInfo.environment["TRIALS"].flatMap(UInt64.init) ?? 40
+    static let trials = ProcessInfo.processInfo.environment["TRIALS"].flatMap(UInt64.init) ?? sized(20, full: 400)
 
     @Test(
         "after leadership changes, clients, readers, and followers agree on which writes are committed"

@@ -1,6 +1,7 @@
 import DqliteRaft
 import LogSimulation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteLog
@@ -96,7 +97,7 @@ import Testing
         }
     }
 
-    @Test(arguments: UInt64(1)...20) func acknowledgedRecordsSurviveCrashes(seed: UInt64) throws {
+    @Test(arguments: UInt64(1)...sized(3, full: 20)) func acknowledgedRecordsSurviveCrashes(seed: UInt64) throws {
         do {
             let crashes = try Self.run(seed: seed, rounds: 60)
             #expect(crashes >= 60)

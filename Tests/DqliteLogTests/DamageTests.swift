@@ -2,6 +2,7 @@ import DqliteFiles
 import DqliteRaft
 import DqliteWire
 import LogSimulation
+import TestTraits
 import Testing
 
 @testable import DqliteLog
@@ -69,7 +70,7 @@ import Testing
             let offsets = [0] + Self.records(of: files[name]!)
             // Recovery treats a damaged last record as a torn write, because no later record proves that it was synced.
             let end = name == names.last ? offsets[offsets.count - 2] : offsets.last!
-            for offset in 0..<end {
+            for offset in stride(from: 0, to: end, by: sized(7, full: 1)) {
                 var files = files
                 files[name]![offset] ^= 1 << (offset % 8)
                 do {
@@ -87,7 +88,7 @@ import Testing
         #expect(try Self.undetectedFlips() == 0)
     }
 
-    @Test func ignoredHeaderChecksumsAreDetected() throws {
+    @Test(.fullSizeOnly) func ignoredHeaderChecksumsAreDetected() throws {
         #expect(try Self.undetectedFlips(ignoresHeaderChecksums: true) > 0)
     }
 

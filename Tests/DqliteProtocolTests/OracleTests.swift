@@ -4,11 +4,12 @@ import DqliteWire
 import Foundation
 import ProtobufOracle
 import TestSupport
+import TestTraits
 import Testing
 
 /// Compares the encoding of random messages with that of two other protobuf implementations.
 @Suite struct OracleTests {
-    static let rounds = 300
+    static let rounds = sized(5, full: 300)
 
     /// The other tests do not cover messages that are missing from these lists.
     @Test func oracleContainsEveryMessage() throws {
@@ -74,7 +75,7 @@ import Testing
         let numbers = factory.singleMessages(of: name)
         var random = SeededRandom(name: "parts \(name)")
         var cuts = 0
-        for _ in 0..<3000 {
+        for _ in 0..<10 * Self.rounds {
             let bytes = factory.bytes(of: name, .random, using: &random)
             var parts: [[UInt8]] = []
             for field in try splitFields(bytes) {
@@ -97,7 +98,7 @@ import Testing
             let ours = try type.decode(protobuf: split).protobufBytes()
             try #require(try message.oracle.throughSwiftProtobuf(ours) == bytes)
         }
-        #expect(cuts > 300)
+        #expect(cuts > sized(0, full: 300))
     }
 
     /// Fields can arrive in any order and between unknown fields.

@@ -3,6 +3,7 @@ import DqliteProtocol
 import DqliteWire
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 /// Decodes truncated and damaged messages with the checks of the fuzz targets. No decoder may trap or read out of
@@ -10,7 +11,7 @@ import Testing
 @Suite struct RobustnessTests {
     @Test(arguments: MessageCase.all)
     func truncatedMessagesAreSafe(_ message: MessageCase) throws {
-        try self.forEachInput(message, rounds: 6) { target, input in
+        try self.forEachInput(message, rounds: sized(1, full: 6)) { target, input in
             for count in 0..<input.count { try self.run(target, Array(input[0..<count])) }
         }
     }
@@ -18,8 +19,8 @@ import Testing
     @Test(arguments: MessageCase.all)
     func damagedMessagesAreSafe(_ message: MessageCase) throws {
         var random = SeededRandom(name: "damage \(message.name)")
-        try self.forEachInput(message, rounds: 12) { target, input in
-            for _ in 0..<100 {
+        try self.forEachInput(message, rounds: sized(1, full: 12)) { target, input in
+            for _ in 0..<sized(20, full: 100) {
                 var damaged = input
                 for _ in 0..<Int.random(in: 1...4, using: &random) where damaged.count > 2 {
                     let place = Int.random(in: 2..<damaged.count, using: &random)

@@ -1,10 +1,11 @@
 import DqliteRaft
 import TestSupport
+import TestTraits
 import Testing
 
 @Suite struct RaftGrowthTests {
     /// Messages are always in flight, and no time passes, so the leader remembers as many heartbeat rounds as it can.
-    @Test func nothingGrowsWithoutQuietMoment() throws {
+    @Test(.fullSizeOnly) func nothingGrowsWithoutQuietMoment() throws {
         var settings = RaftSettings()
         settings.maximumCacheSize = 1024
         let cluster = TestCluster(voters: 3, settings: settings)

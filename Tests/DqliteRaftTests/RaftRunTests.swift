@@ -1,13 +1,14 @@
 import DqliteFuzzing
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 /// Runs the fuzz target for Raft on random inputs, and on those that the fuzzer has found.
 @Suite struct RaftRunTests {
     @Test func randomInputsRevealNoDefect() throws {
         var random = SeededRandom(seed: 1)
-        for _ in 0..<3000 {
+        for _ in 0..<sized(300, full: 3000) {
             let input = (0..<300).map { _ in UInt8(truncatingIfNeeded: random.next()) }
             try input.withUnsafeBytes { try RaftRun.run($0) }
         }

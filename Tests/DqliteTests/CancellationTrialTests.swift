@@ -103,12 +103,12 @@ struct CancellationTrialTests {
         }
     }
 
-    /// Runs 16 calls at a time, and cancels them in random order: 10,000 with all transports together.
+    /// Runs 16 calls at a time, and cancels them in random order.
     private func cancelCalls(of client: DqliteClient, _ connection: DqliteConnection) async throws {
         var random = SeededRandom(seed: 16)
         var calls = (0..<16).map { self.begin($0, client, connection) }
         var canceled = 0
-        for _ in 0..<10_000 / Transport.allCases.count {
+        for _ in 0..<sized(1000, full: 10_000) / Transport.allCases.count {
             let index = random.below(calls.count)
             calls[index].cancel()
             do {
@@ -122,7 +122,7 @@ struct CancellationTrialTests {
             calls[index] = self.begin(random.below(6), client, connection)
         }
         for call in calls { _ = await call.result }
-        #expect(canceled > 100)
+        #expect(canceled > sized(10, full: 100))
     }
 
     private func begin(

@@ -7,6 +7,7 @@ import NIOPosix
 import ServiceLifecycle
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// Tests how a program connects a node to its own sockets and state.
@@ -81,7 +82,7 @@ struct EmbeddingTests {
             let services = copies.map { DqliteDatabase("service", on: $0) }
             try await self.running(copies + services) {
                 for copy in copies + services { try await copy.waitUntilReady() }
-                let names = (0..<140).map { "tenant-\($0 + 100)" }
+                let names = (0..<sized(20, full: 140)).map { "tenant-\($0 + 100)" }
                 let migrations = DqliteMigrations([DqliteMigration("1", sql: "CREATE TABLE owner (name TEXT)")])
                 try await withThrowingTaskGroup(of: Void.self) { group in
                     for (index, name) in names.enumerated() {

@@ -4,9 +4,10 @@ import Logging
 import ServiceLifecycle
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
-/// Tests that a program behaves the same wherever it runs. `scripts/test` runs these apart from other tests.
+/// Tests that a program behaves the same wherever it runs.
 @Suite(.timeLimit(.minutes(4)), .serialized)
 struct EveryCopyTests {
     enum Place: CaseIterable { case alone, leader, follower, remote }
@@ -26,11 +27,11 @@ struct EveryCopyTests {
     ])
     private static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
-    @Test(arguments: Place.allCases) func behavesTheSame(place: Place) async throws {
+    @Test(arguments: sized([.follower], full: Place.allCases)) func behavesTheSame(place: Place) async throws {
         try await self.withDatabase(place) { database in
             try await self.openResultsHoldUpNothing(database)
             try await self.waitingWritesHoldUpNoReads(database)
-            try await self.burstsWaitForTheirTurn(database)
+            if isFullSize { try await self.burstsWaitForTheirTurn(database) }
             try await self.transactionsWorkWithUnreadResults(database)
             try await self.largeUnreadResultsWork(database)
             try await self.waitingForTheLockHasOneError(database)
@@ -233,7 +234,7 @@ struct EveryCopyTests {
         let (locked, other) = (try await open("a"), try await open("b"))
         try await withThrowingTaskGroup(of: Void.self) { group in
             try await self.whileLocked(locked) {
-                for _ in 0..<300 {
+                for _ in 0..<sized(10, full: 300) {
                     group.addTask { try await locked.withTransaction { _ in } }
                     // These take all sessions that one database may have.
                     group.addTask {

@@ -1,10 +1,11 @@
 import Dqlite
+import TestTraits
 import Testing
 
 @Suite(.timeLimit(.minutes(3)), .serialized)
 struct FirstLeaderClusterTests {
     /// The other copies may still be joining, and may have heard of the cluster only from its first leader.
-    @Test(arguments: [0, 20, 50, 100, 200, 400])
+    @Test(arguments: sized([20, 100], full: [0, 20, 50, 100, 200, 400]))
     func copiesBecomeReadyAlthoughTheFirstLeaderIsGone(milliseconds: Int) async throws {
         try await Copies.with(awaitsAll: false) { copies async throws in
             let (leader, followers) = try await copies.roles()

@@ -3,6 +3,7 @@ import Dqlite
 import DqliteTesting
 import Foundation
 import Logging
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -52,7 +53,7 @@ struct LargeTransactionClusterTests {
         try await client.value(DqliteQuery(unsafeSQL: Self.summary), as: String.self)
     }
 
-    @Test func migrationsLargerThan64MiBSurviveFailover() async throws {
+    @Test(.fullSizeOnly) func migrationsLargerThan64MiBSurviveFailover() async throws {
         let sql = Self.fill(rows: 40_000) + "CREATE INDEX by_b ON t (b);"
         try await self.withCluster { cluster, client, _ in
             try await client.migrate(DqliteMigrations([DqliteMigration("0001_fill", sql: sql)]))

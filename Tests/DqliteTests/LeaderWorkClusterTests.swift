@@ -4,6 +4,7 @@ import Foundation
 import ServiceLifecycle
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// Tests `whileLeading`, and the calls of other copies, through temporary errors and planned changes of the leader.
@@ -223,7 +224,7 @@ struct LeaderWorkClusterTests {
         }
     }
 
-    @Test(arguments: [.protobuf, .dqlite] as [DqliteConnectionConfiguration.Encoding])
+    @Test(arguments: sampled([.protobuf, .dqlite] as [DqliteConnectionConfiguration.Encoding]))
     func callsOfOtherCopiesSurviveShortShutdown(encoding: DqliteConnectionConfiguration.Encoding) async throws {
         try await DqliteTestCluster.withDatabases(migrations: Outbox.migrations) {
             ($0.callTimeout, $0.client.connection.encoding) = (.seconds(50), encoding)

@@ -73,7 +73,7 @@ struct LiveQueryClusterTests {
             var iterators = queries.map { query in copy.observe { try await read($0, query) }.makeAsyncIterator() }
             var last = [[String]?](repeating: nil, count: queries.count)
             var random = SeededRandom(seed: 1)
-            for round in 0..<150 {
+            for round in 0..<sized(25, full: 150) {
                 for (index, query) in queries.enumerated() {
                     let expected = try await read(copy, query)
                     while last[index] != expected {
@@ -122,7 +122,7 @@ struct LiveQueryClusterTests {
         }
     }
 
-    @Test func remoteClientHasMoreObserversThanOneConnectionHasSessions() async throws {
+    @Test(.fullSizeOnly) func remoteClientHasMoreObserversThanOneConnectionHasSessions() async throws {
         try await Copies.with { copies in
             try await copies.withClient { client in
                 var iterators = (0..<600).map { _ in client.observe { try await $0.eventCount() }.makeAsyncIterator() }

@@ -13,7 +13,7 @@ struct LocalReadClusterTests {
     @Test(.realSockets) func everyCopySeesItsOwnWrites() async throws {
         try await Copies.with(reading: Self.patient) { copies in
             var expected = 0
-            for round in 0..<240 {
+            for round in 0..<sized(48, full: 240) {
                 let copy = copies[round / 10 % 3]
                 switch round % 3 {
                 case 0: try await copy.addEvent()

@@ -2,20 +2,20 @@ import Dqlite
 import DqliteTesting
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
-/// Runs the outbox of docs/background.md through all kinds of faults. `OUTBOX_MESSAGES` sets the number of messages.
+/// Runs the outbox of docs/background.md through all kinds of faults.
 @Suite(.timeLimit(.minutes(20)))
 struct OutboxClusterTests {
     private enum Fault: CaseIterable {
         case transfer, lock, kill, restart, freeze
     }
 
-    private static let requested = ProcessInfo.processInfo.environment["OUTBOX_MESSAGES"].flatMap { Int($0) }
-    private static let callTimeout = Duration.seconds(requested == nil ? 1 : 5)
+    private static let callTimeout = Duration.seconds(sized(1, full: 5))
 
     @Test func everyMessageIsSentAndOnlyKillsAndFreezesRepeatOne() async throws {
-        let total = Self.requested ?? 250
+        let total = sized(250, full: 10_000)
         let rounds = Fault.allCases.count * max(1, total / 1000)
         let outbox = Outbox { try await Task.sleep(for: .milliseconds(2)) }
         try await DqliteTestCluster.withDatabases(migrations: Outbox.migrations) { configuration in
@@ -57,7 +57,7 @@ struct OutboxClusterTests {
                 repeated[hasStalled ? .freeze : fault, default: 0] += sent.count - texts.count
             }
             #expect(repeated.filter { $0.key != .kill && $0.key != .freeze && $0.value != 0 } == [:])
-            guard Self.requested != nil else { return }
+            guard isFullSize else { return }
             print("Sent \(outbox.sentCount) texts for \(total) messages, with \(rounds) faults and \(stalls) stalls")
             for fault in Fault.allCases { print("Repeated after a \(fault): \(repeated[fault] ?? 0)") }
         }

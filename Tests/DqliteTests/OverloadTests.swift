@@ -19,7 +19,7 @@ struct OverloadTests {
         }
     }
 
-    @Test func copiesShareTheCapacityAndTheExcessFailsEarly() async throws {
+    @Test(.fullSizeOnly) func copiesShareTheCapacityAndTheExcessFailsEarly() async throws {
         try await self.withCrowd { crowd, _ in
             // The first third fills the queue. At 150 calls per second, each turn would meet a call of the same copy.
             let calls = try await crowd.run(0..<1800, interval: .seconds(1) / 127)

@@ -62,7 +62,7 @@ struct TenantClusterTests {
     }
 
     /// Node 1 leads, so its own copy needs no socket.
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: sampled([1, 2] as [UInt64]))
     func idleSessionsDoNotUseUpTheLimitOfDatabases(copy: UInt64) async throws {
         try await DqliteTestCluster.withDatabases(nodes: 2, migrations: Outbox.migrations) {
             $0.makePatient()

@@ -2,12 +2,13 @@ import DqliteTesting
 import Foundation
 import NIOCore
 import TestSupport
+import TestTraits
 import Testing
 
 /// Compares `=`, `<`, and sorting in SQL with those of Swift. The differences must be those that docs/values.md lists.
 @Suite(.timeLimit(.minutes(3)))
 struct ValueComparisonTests {
-    @Test func manualListsAllDifferences() async throws {
+    @Test(.fullSizeOnly) func manualListsAllDifferences() async throws {
         let seed = ProcessInfo.processInfo.environment["SEED"].flatMap { UInt64($0) } ?? 1
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, database in
             let trial = Trial(database, seed: seed)

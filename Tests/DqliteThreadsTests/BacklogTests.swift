@@ -1,5 +1,6 @@
 import DqliteThreads
 import TestSupport
+import TestTraits
 import Testing
 
 /// Compares a queue with a ``Backlog`` with one in which calls only time out.
@@ -54,7 +55,9 @@ struct BacklogTests {
         return calls
     }
 
-    @Test(arguments: [1.2, 1.5, 4, 20], [0.005, 0.1]) func overloadCostsOnlyTheExcess(load: Double, work: Double) {
+    @Test(arguments: [1.2, 1.5, 4, 20], sized([0.1], full: [0.005, 0.1])) func overloadCostsOnlyTheExcess(
+        load: Double, work: Double
+    ) {
         var random = SeededRandom(seed: 1)
         let calls = Self.steady(load, seconds: 200, work: work, &random)
         let ends = Array(zip(calls, Self.run(calls, refuses: true)))

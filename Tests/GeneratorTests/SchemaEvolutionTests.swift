@@ -163,7 +163,7 @@ import Testing
 
     /// This test compiles hand-written code that depends on the real schema, so it edits a copy of that schema instead
     /// of the fixture. The additions have high numbers, so that they do not collide with numbers in the real schema.
-    @Test func changesReachTheGeneratedCodeAndTheDocumentation() throws {
+    @Test(.fullSizeOnly) func changesReachTheGeneratedCodeAndTheDocumentation() throws {
         let copy = try SchemaCopy()
         defer { copy.keep() }
         try self.grow(copy)

@@ -1,6 +1,7 @@
 import DqliteClient
 import Foundation
 import QueryGeneration
+import TestTraits
 import Testing
 
 /// Runs the same three migrations in the layout of each tool.
@@ -125,7 +126,7 @@ import Testing
         try await MigrationProject(["1_a.sql": sql]).expectSameResult(asPlain: sql)
     }
 
-    @Test func largeMigrationGivesTheSameResultAsPlainSQLite() async throws {
+    @Test(.fullSizeOnly) func largeMigrationGivesTheSameResultAsPlainSQLite() async throws {
         let rows = (0..<3000).map { "INSERT INTO a VALUES ('\($0); END; --');\n" }.joined()
         let body = String(repeating: "UPDATE a SET b = CASE WHEN 0 THEN 1 ELSE b END WHERE 0;\n", count: 700)
         let list = "INSERT INTO a VALUES " + (0..<3000).map { "(\($0))" }.joined(separator: ", ") + ";"

@@ -59,7 +59,9 @@ import UntidyPrograms
     }
 
     @Test func callersOfRandomProgramsAreToldTheTruth() async throws {
-        let (first, count) = (Self.variable("FIRST_PROGRAM") ?? 1, Self.variable("PROGRAM_COUNT") ?? 40)
+        let (first, count) = (
+            Self.variable("FIRST_PROGRAM") ?? 1, Self.variable("PROGRAM_COUNT") ?? sized(40, full: 3000)
+        )
         var (seeds, counts) = ((first..<first + count)[...], [String: Int]())
         while !seeds.isEmpty {
             // After a finding, a client may still have a lock, so the other programs get a new cluster.
@@ -87,7 +89,7 @@ import UntidyPrograms
         }
     }
 
-    @Test func burstAndLongWaitSucceedOnAFollower() async throws {
+    @Test(.fullSizeOnly) func burstAndLongWaitSucceedOnAFollower() async throws {
         try await self.withChecker(callTimeout: 3) { checker, findings in
             await checker.check(.burst, on: 1)
             if isTimeSimulated { await checker.check(.longWait, on: 1) }

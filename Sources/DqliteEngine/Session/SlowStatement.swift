@@ -4,13 +4,13 @@ internal import DqliteRaft
 ///
 /// An operation is reported again whenever its time has grown tenfold, because the log may have omitted a report.
 struct SlowStatement: Sendable {
-    private let limit: Duration?
+    private let limit: Duration
     /// The start of the operation that was reported last, and its next limit.
     private var last: (start: Instant, limit: Duration)?
 
-    init(limit: Duration?) { self.limit = limit }
+    init(limit: Duration) { self.limit = limit }
 
-    /// Returns the next limit of an operation, or `nil` if there is no operation or no limit.
+    /// Returns the next limit of an operation, or `nil` if there is no operation.
     func limit(ofOperationSince start: Instant?) -> Duration? {
         guard let start else { return nil }
         if let last = self.last, last.start == start { return last.limit }

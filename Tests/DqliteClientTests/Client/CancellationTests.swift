@@ -1,6 +1,7 @@
 import DqliteProtocol
 import NIOCore
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteClient
@@ -80,7 +81,7 @@ import Testing
         try await FakeCluster.with(encoding) { cluster in
             try await Self.run(cluster) { client, connection in
                 let canceled = try await withThrowingTaskGroup(of: Int.self) { group in
-                    for seed in 0..<UInt64(4) {
+                    for seed in 0..<UInt64(sized(1, full: 4)) {
                         group.addTask {
                             var random = SeededRandom(seed: seed)
                             var canceled = 0
@@ -100,7 +101,7 @@ import Testing
                     }
                     return try await group.reduce(0, +)
                 }
-                #expect(canceled > 500, "most calls ended before they were canceled")
+                #expect(canceled > sized(125, full: 500), "most calls ended before they were canceled")
             }
         }
     }

@@ -1,13 +1,14 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
-/// Sessions must behave like connections of plain SQLite. `TRIALS=4000 swift test --filter ComparisonTests` runs more
+/// Sessions must behave like connections of plain SQLite. `TRIALS=4000 scripts/test --filter ComparisonTests` runs more
 /// than a million statements.
 @Suite("Comparison with plain SQLite", .serialized)
 struct ComparisonTests {
     static let first = ProcessInfo.processInfo.environment["SEED"].flatMap(UInt64.init) ?? 1
-    static let trials = ProcessInfo.processInfo.environment["TRIALS"].flatMap(UInt64.init) ?? 20
+    static let trials = ProcessInfo.processInfo.environment["TRIALS"].flatMap(UInt64.init) ?? sized(4, full: 200)
 
     @Test("random statements in several sessions have the same results as in plain SQLite")
     func trials() async throws {

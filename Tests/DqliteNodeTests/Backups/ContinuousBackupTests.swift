@@ -19,7 +19,8 @@ struct ContinuousBackupTests {
     /// Makes a database larger than those that a round stores whole, with the small sizes of the tests.
     private static let ballast: DqliteQuery = "CREATE TABLE ballast AS SELECT randomblob(1500000) AS value"
 
-    @Test(arguments: [1, 2] as [UInt64]) func everyMomentIsAPrefixOfTheTransactions(seed: UInt64) async throws {
+    @Test(arguments: sampled([1, 2] as [UInt64])) func everyMomentIsAPrefixOfTheTransactions(seed: UInt64) async throws
+    {
         try await BackupSite.with { site in
             try await site.withCluster { cluster, client in
                 var random = SeededRandom(seed: seed)
@@ -136,7 +137,7 @@ struct ContinuousBackupTests {
             } _: { cluster, client in
                 let member = try #require(cluster.node(1)?.member.withLock { $0 })
                 // A node keeps fewer idle databases open than these, and a restore opens fewer files at once.
-                let names = (0..<140).map { "tenant \($0)" } + ["Caf\u{E9}", "Cafe\u{301}"]
+                let names = (0..<sized(20, full: 140)).map { "tenant \($0)" } + ["Caf\u{E9}", "Cafe\u{301}"]
                 for sql in ["CREATE TABLE t AS SELECT 0 AS a", "UPDATE t SET a = a + NUMBER"] {
                     try await cluster.waitForBackup()
                     let before = site.requests.count { $0.method == "put" }

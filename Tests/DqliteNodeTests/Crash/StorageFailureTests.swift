@@ -3,6 +3,7 @@ import DqliteProtocol
 import DqliteRaft
 import Foundation
 import LogSimulation
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
@@ -137,7 +138,7 @@ import Testing
     }
 
     /// After the restart, the first entry of the new term may not fit into the log.
-    @Test("a node with a full disk and a full log starts, and writes work again once there is space")
+    @Test("a node with a full disk and a full log starts, and writes work again once there is space", .fullSizeOnly)
     func startOnFullDisk() throws {
         // Each write needs space for three pages, so writes fail before the log is completely full. The restarts
         // below fill the rest.

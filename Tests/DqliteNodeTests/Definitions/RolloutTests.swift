@@ -4,6 +4,7 @@ import Logging
 import ServiceLifecycle
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// No copy of a program ends while its nodes have different definitions (rule 67).
@@ -102,7 +103,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [[1, 2, 3], [3, 1, 2]] as [[UInt64]])
+    @Test(.fullSizeOnly, arguments: [[1, 2, 3], [3, 1, 2]] as [[UInt64]])
     func threeReleasesUnderLoadEndNoCopy(order: [UInt64]) async throws {
         let service = Service()
         let (first, all) = (DqliteMigrations([Self.migrations[0]]), DqliteMigrations(Self.migrations))
@@ -185,7 +186,7 @@ import Testing
     }
 
     /// It cannot take the leadership, so its migration waits until the voters are upgraded.
-    @Test(arguments: ["CREATE INDEX i ON t (a COLLATE backward)", "REINDEX"])
+    @Test(arguments: sampled(["CREATE INDEX i ON t (a COLLATE backward)", "REINDEX"]))
     func standbyWaitsForAnUpgradedLeader(_ sql: String) async throws {
         try await DqliteTestCluster.withDatabases(configure: Self.configure(1)) { cluster in
             try await cluster.start(4, role: .standby)
@@ -201,7 +202,7 @@ import Testing
     }
 
     /// The migrations take longer than the timeout of 20 seconds. Only the length of an outage counts, not its time.
-    @Test(arguments: [(0..<0, false), (17..<29, false), (1..<31, true)])
+    @Test(.fullSizeOnly, arguments: [(0..<0, false), (17..<29, false), (1..<31, true)])
     func liveQueryAwaitsMigrationsUnlessItIsCutOff(outage: Range<Int>, isCutOff: Bool) async throws {
         try await DqliteTestCluster.withDatabases(configure: Self.configure(1)) { cluster in
             try await cluster.start(4, role: .standby)

@@ -175,10 +175,10 @@ struct ClientTests {
     func connectionStaysUsableAfterUnreadResult(_ server: TestServer) async throws {
         try await server.connection { connection in
             let numbers: DqliteQuery = """
-                WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100000)
+                WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000)
                 SELECT i, 'some more text' FROM n
                 """
-            #expect(try await connection.query(numbers).decode((Int, String).self).collect().count == 100_000)
+            #expect(try await connection.query(numbers).decode((Int, String).self).collect().count == 20_000)
             for try await _ in try await connection.query(numbers) { break }
             let sum = try await connection.withPreparedStatement("SELECT ? + ?") { statement in
                 #expect(statement.parameterCount == 2)

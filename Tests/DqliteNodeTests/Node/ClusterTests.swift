@@ -96,7 +96,7 @@ import Testing
                 _ = try await client.execute("CREATE TABLE t (a)")
                 let work = BackgroundWork()
                 let written = try await withThrowingTaskGroup(of: Int.self) { group in
-                    for _ in 0..<64 {
+                    for _ in 0..<sized(8, full: 64) {
                         group.addTask {
                             var count = 0
                             while !work.isStopped {
@@ -303,7 +303,7 @@ import Testing
     }
 
     /// If the log no longer has the entries that a follower needs, the follower gets a snapshot while clients write.
-    @Test(.realSockets, .timeLimit(.minutes(4))) func laggingFollowerGetsSnapshot() async throws {
+    @Test(.fullSizeOnly, .realSockets, .timeLimit(.minutes(4))) func laggingFollowerGetsSnapshot() async throws {
         let log = RecordedLog()
         try await DqliteTestCluster.with(logger: Logger(label: "test") { _ in log }) { configuration in
             configuration.storage.maximumLogSize = 128 << 20

@@ -123,7 +123,7 @@ struct CommandLineTests {
         }
     }
 
-    @Test func longScriptNeedsSeveralTransactions() async throws {
+    @Test(.fullSizeOnly) func longScriptNeedsSeveralTransactions() async throws {
         try await withTemporaryDirectoryAsync { path in
             let rows = (1...40).map { "INSERT INTO t VALUES(\($0),'\(String(repeating: "x", count: 100_000))');" }
             let script = (["BEGIN;", "CREATE TABLE t (a, b);"] + rows + ["COMMIT;", ""]).joined(separator: "\n")

@@ -204,7 +204,9 @@ struct ImportTests {
         }
     }
 
-    @Test(.realTime("computing that takes time"), arguments: [SIGINT, SIGTERM, SIGKILL], [false, true])
+    @Test(
+        .realTime("computing that takes time"), arguments: sized([SIGINT], full: [SIGINT, SIGTERM, SIGKILL]),
+        [false, true])
     func signalLeavesNoEmptyCluster(signal: Int32, isSecond: Bool) async throws {
         try await withTemporaryDirectoryAsync { path in
             try PlainSQLite.rows(in: path + "/shop.db", Self.shop)

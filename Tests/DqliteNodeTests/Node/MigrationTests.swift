@@ -236,7 +236,8 @@ struct MigrationTests {
     /// Three clients apply migrations while one leader after another fails. A disconnected leader does not respond to
     /// requests that it has received, and a stopped leader closes its connections.
     @Test(.timeLimit(.minutes(3))) func leaderFailsDuringMigrations() async throws {
-        let migrations = counting(to: 300)
+        let step = sized(10, full: 50)
+        let migrations = counting(to: 6 * step)
         try await DqliteTestCluster.with { cluster in
             let seeds = cluster.addresses
             try await withClient(of: seeds) { client in
@@ -245,7 +246,7 @@ struct MigrationTests {
                     for _ in 0..<3 {
                         group.addTask { try await withClient(of: seeds) { try await $0.migrate(migrations) } }
                     }
-                    for (failure, count) in [50, 100, 150, 200].enumerated() {
+                    for (failure, count) in (1...4).map({ $0 * step }).enumerated() {
                         while try await client.value("SELECT count(*) FROM step", as: Int.self) < count {
                             try await Task.sleep(for: .milliseconds(5))
                         }
@@ -262,7 +263,7 @@ struct MigrationTests {
                     try await group.waitForAll()
                 }
                 let numbers = try await client.query("SELECT number FROM step").decode(Int.self).collect()
-                #expect(numbers == Array(1...300))
+                #expect(numbers == Array(1...6 * step))
             }
         }
     }

@@ -6,6 +6,7 @@ import Foundation
 import Logging
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -59,7 +60,7 @@ struct MissingFileTests {
         }
     }
 
-    @Test(arguments: Damage.allCases, [false, true])
+    @Test(arguments: Damage.allCases, sized([false], full: [false, true]))
     func nodeDoesNotStartUntilFileReturns(_ damage: Damage, isOlderRelease: Bool) async throws {
         try await withTemporaryDirectoryAsync { path in
             try await withNode(in: path) { node in _ = try await node.opened { try await $0.exec(Self.fill) } }

@@ -46,7 +46,7 @@ private final class PartitionHandler: ChannelInboundHandler {
 
     /// Only two nodes have row 2. One of them is down, and the other one is restored. If the third node has been
     /// running, it exposes the restored one. Otherwise, only the setting does.
-    @Test(arguments: [false, true]) func restoredNodeDoesNotElectLaggingVoter(usesSetting: Bool) async throws {
+    @Test(arguments: sampled([false, true])) func restoredNodeDoesNotElectLaggingVoter(usesSetting: Bool) async throws {
         try await self.nodes.withMembers { members in
             let (absent, restored, lagging) = (members[0], members[1], members[2])
             let path = restored.configuration.dataDirectory

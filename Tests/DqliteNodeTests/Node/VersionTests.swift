@@ -8,6 +8,7 @@ import Logging
 import NodeProcess
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -107,7 +108,7 @@ struct VersionTests {
         }
     }
 
-    @Test(arguments: [2, 3, 4] as [UInt8]) func versionRisesAfterDelay(from first: UInt8) async throws {
+    @Test(arguments: sampled([2, 3, 4] as [UInt8])) func versionRisesAfterDelay(from first: UInt8) async throws {
         try await MixedCluster.with(Array(repeating: ClusterVersion(rawValue: first), count: 3)) { cluster in
             cluster.delay = .milliseconds(400)
             for index in 0..<3 {

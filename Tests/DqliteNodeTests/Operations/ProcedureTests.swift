@@ -43,7 +43,7 @@ struct ProcedureTests {
         }
     }
 
-    @Test func growsToFiveAndShrinksToOneWithoutOutage() async throws {
+    @Test(.fullSizeOnly) func growsToFiveAndShrinksToOneWithoutOutage() async throws {
         try await PrintedCluster.with { cluster in
             try cluster.start(1, 2, 3)
             try await cluster.fill()
@@ -126,7 +126,7 @@ struct ProcedureTests {
         }
     }
 
-    @Test func standbyReplacesVoterUnlessRoleWasAssigned() async throws {
+    @Test(.fullSizeOnly) func standbyReplacesVoterUnlessRoleWasAssigned() async throws {
         try await PrintedCluster.with { cluster in
             cluster.variables["DQLITE_REPLACEMENT_DELAY"] = "4s"
             try cluster.start(1, 2, 3)
@@ -223,7 +223,7 @@ struct ProcedureTests {
         }
     }
 
-    @Test(arguments: [false, true])
+    @Test(arguments: sampled([false, true]))
     func recoversFromLostMajority(namesMembers: Bool) async throws {
         try await PrintedCluster.with { cluster in
             for machine in 1...3 { try cluster.startMembers([machine], options: "--id \(machine)") }

@@ -3,6 +3,7 @@ import DqliteTesting
 import Foundation
 import Logging
 import NodeProcess
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -35,7 +36,7 @@ struct RemovedNodeTests {
         }
     }
 
-    @Test(arguments: [false, true])
+    @Test(arguments: sampled([false, true]))
     func removedNodeSaysSoAndNamesTheLeader(isDown: Bool) async throws {
         try await PrintedCluster.with { cluster in
             func page(_ path: String) async throws -> String { try await cluster.http(3, "GET \(path) HTTP/1.1") }

@@ -58,7 +58,7 @@
                 "dqlite certificates tls --nodes 10.0.0.1:9001,10.0.0.2:9001,10.0.0.3:9001 --client shop")
         }
 
-        @Test func clusterMovesToTLSAndChangesItsSecret() async throws {
+        @Test(.fullSizeOnly) func clusterMovesToTLSAndChangesItsSecret() async throws {
             try await PrintedCluster.with { cluster in
                 try cluster.start(1, 2, 3)
                 try await cluster.fill()
@@ -134,7 +134,7 @@
         }
 
         /// All bytes between the nodes and to the commands pass a relay. Without TLS, the marker must appear.
-        @Test(arguments: [true, false])
+        @Test(arguments: sized([true], full: [true, false]))
         func portsShowNoRows(isEncrypted: Bool) async throws {
             try await PrintedCluster.with { cluster in
                 try await Self.issue(cluster)

@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -11,7 +12,7 @@ import Testing
     @Test func changedMessagesRevealNoDefect() throws {
         var random = SeededRandom(seed: 1)
         let frames = try [44, 45, 46, 47, 49, 50, 51, 52, 53, 55].map { try RecordedFrames.frame("9.\($0)") }
-        for round in 0..<20_000 {
+        for round in 0..<sized(1000, full: 20_000) {
             var input = [UInt8(round % 5), UInt8(truncatingIfNeeded: random.next())]
             for _ in 0...random.below(3) { input += frames[random.below(frames.count)] }
             for _ in 0..<random.below(6) {

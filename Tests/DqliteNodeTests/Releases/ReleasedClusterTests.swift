@@ -3,6 +3,7 @@ import DqliteRaft
 import Foundation
 import NodeProcess
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -12,7 +13,7 @@ import Testing
 struct ReleasedClusterTests {
     @Test(
         arguments: RecordedCluster.releases,
-        ["single-stopped", "single-killed", "cluster-stopped", "cluster-killed", "snapshot"])
+        ["single-stopped", "cluster-killed"] + sized([], full: ["single-killed", "cluster-stopped", "snapshot"]))
     func nodesStartWithAllRows(release: String, name: String) async throws {
         try await RecordedCluster.with(release, name) { cluster in
             try await cluster.run(cluster.ids.reversed()) { try await cluster.checkRows(on: $0) }
@@ -21,7 +22,7 @@ struct ReleasedClusterTests {
     }
 
     /// Only node 1 has a transaction and a new member that were not committed. The first leader decides about them.
-    @Test(arguments: RecordedCluster.releases, [1, 2] as [UInt64])
+    @Test(arguments: sampled(RecordedCluster.releases), [1, 2] as [UInt64])
     func nodesStartInAnyOrder(release: String, leader: UInt64) async throws {
         try await RecordedCluster.with(release, "cluster-killed") { cluster in
             try await cluster.run([3, leader]) { first in
@@ -62,7 +63,7 @@ struct ReleasedClusterTests {
         }
     }
 
-    @Test(arguments: RecordedCluster.releases, [false, true])
+    @Test(arguments: sampled(RecordedCluster.releases), [false, true])
     func programRecoversOneNode(release: String, listsCluster: Bool) async throws {
         try await RecordedCluster.with(release, "cluster-killed") { cluster in
             var cluster = cluster

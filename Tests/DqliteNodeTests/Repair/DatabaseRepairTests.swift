@@ -9,6 +9,7 @@ import Logging
 import NodeProcess
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -19,7 +20,7 @@ import Testing
     /// With fewer rows, a leader still has the entries in memory when its small log has removed them.
     private static let rowsBeyondCache = 40
 
-    @Test func eachNodeHasAnotherDamagedDatabase() async throws {
+    @Test(.fullSizeOnly) func eachNodeHasAnotherDamagedDatabase() async throws {
         try await RepairCluster.with { cluster in
             let names = ["test", "other", "third"]
             try await cluster.run(RepairCluster.fill, on: "third")
@@ -124,7 +125,7 @@ import Testing
         }
     }
 
-    @Test func databaseWithoutGoodCopyBlocksNeitherLogNorSnapshots() async throws {
+    @Test(.fullSizeOnly) func databaseWithoutGoodCopyBlocksNeitherLogNorSnapshots() async throws {
         try await RepairCluster.with { cluster in
             // The files lack this write, so the log has its only copy.
             for id: UInt64 in 1...3 {
@@ -178,7 +179,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [DqliteRole.voter, .standby]) func lostDatabaseKeepsNoNewMemberOut(role: DqliteRole) async throws {
+    @Test(.fullSizeOnly, arguments: [DqliteRole.voter, .standby]) func lostDatabaseKeepsNoNewMemberOut(role: DqliteRole)
+        async throws
+    {
         try await RepairCluster.with { cluster in
             let sum = try await cluster.run(Self.sum, on: "other")
             try await cluster.stop(1, 2, 3)
@@ -200,7 +203,7 @@ import Testing
     }
 
     /// The damaged nodes cannot fetch the copy before the snapshot arrives.
-    @Test(arguments: [false, true]) func receiverKeepsTheLastGoodCopy(isSpare: Bool) async throws {
+    @Test(arguments: sampled([false, true])) func receiverKeepsTheLastGoodCopy(isSpare: Bool) async throws {
         try await RepairCluster.with { cluster in
             try await cluster.stop(1, 2)
             for id: UInt64 in 1...2 { try await cluster.nodes.start(id) { $0.smallLogSize = 3 << 20 } }
@@ -256,7 +259,8 @@ import Testing
     }
 
     /// The copy starts at an entry of another database, and the snapshot before that.
-    @Test(arguments: [false, true]) func repairedDatabaseTravelsInAnOlderSnapshot(isRecent: Bool) async throws {
+    @Test(arguments: sampled([false, true])) func repairedDatabaseTravelsInAnOlderSnapshot(isRecent: Bool) async throws
+    {
         try await RepairCluster.with { cluster in
             try await cluster.stop(1, 2, 3)
             for id: UInt64 in 1...2 {

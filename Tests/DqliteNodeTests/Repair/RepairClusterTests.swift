@@ -57,7 +57,7 @@ import Testing
         SELECT count(*) FROM t WHERE v = 'paid'
         """
 
-    @Test(arguments: RepairCluster.versions)
+    @Test(arguments: sampled(RepairCluster.versions))
     func stoppedNodeGetsFreshCopy(version: ClusterVersion) async throws {
         try await RepairCluster.with(version: version) { cluster in
             try await cluster.stop(3)

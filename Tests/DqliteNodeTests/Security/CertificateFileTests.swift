@@ -14,7 +14,7 @@
     struct CertificateFileTests {
         /// An intermediate authority, and a node whose certificate has its name only as an alternative name, as
         /// cert-manager issues it by default.
-        @Test(arguments: ["rsa:2048", "ec -pkeyopt ec_paramgen_curve:P-384", "ed25519"])
+        @Test(arguments: sampled(["rsa:2048", "ec -pkeyopt ec_paramgen_curve:P-384", "ed25519"]))
         func filesFromOpenSSLWork(algorithm: String) async throws {
             try await PrintedCluster.with { cluster in
                 try await cluster.run(

@@ -4,6 +4,7 @@ import DqliteTesting
 import Foundation
 import NIOCore
 import TestSupport
+import TestTraits
 import Testing
 
 /// A database of plain SQLite in memory.
@@ -65,7 +66,7 @@ struct ListComparisonTests {
         ]
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: sampled([1, 2] as [UInt64]))
     func listBehavesLikeParameters(seed: UInt64) async throws {
         var random = SeededRandom(seed: seed)
         let reals = (0..<10).map { _ in DqliteValue.real(Double(random.below(180_000_000)) / 1e6) }
@@ -81,7 +82,7 @@ struct ListComparisonTests {
             if seed == 2 { for name in names { try await both("CREATE INDEX v_\(name) ON v (\(name))") } }
             for value in values { try await both("INSERT INTO v VALUES (NULL, ?1, ?1, ?1, ?1, ?1, ?1)", [value]) }
             let operands = names + ["id", "+t", "t || ''", "CAST(b AS TEXT)", "t COLLATE RTRIM", "NULL"]
-            for _ in 0..<500 {
+            for _ in 0..<sized(80, full: 500) {
                 let pool = random.chance(50) ? Self.simple : values
                 let list = (0..<random.below(6)).map { _ in pool[random.below(pool.count)] }
                 let test = "\(operands[random.below(operands.count)]) \(random.chance(50) ? "IN" : "not in")"

@@ -1,6 +1,7 @@
 import Dqlite
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// Calls get neither the state of other calls, nor do they wait for their own callers (rule 71).
@@ -46,7 +47,7 @@ struct SeparateCallTests {
         }
     }
 
-    @Test func closuresThatHoldAllSessionsCanStillWrite() async throws {
+    @Test(.fullSizeOnly) func closuresThatHoldAllSessionsCanStillWrite() async throws {
         try await Route.socket.with { client, witness async throws in
             let begun = Atomic(0)
             try await inTasks(340) { number in
